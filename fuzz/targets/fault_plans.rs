@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use strongroom_faults::{InterceptedCall, Inventory, Judge, MAX_DELAY, MAX_FAULTS, Plan, Verdict};
+use strongroom_faults::{ClusterResources, Evaluator, InterceptedCall, MAX_DELAY, MAX_FAULTS, Plan, Verdict};
 use strongroom_model::{MechanismType, NodeId};
 
 /// The calls that meet a plan. Each sixth has no session, user, key and mechanism.
@@ -25,16 +25,17 @@ pub(crate) fn plan(input: &[u8]) {
     };
     assert!(plan.faults.len() <= MAX_FAULTS);
     let nodes = vec![NodeId(0), NodeId(1)];
-    let inventory = Inventory { cluster: "fuzz".to_owned(), nodes, has_backup: false, uses_disk: false };
+    let inventory =
+        ClusterResources { cluster: "fuzz".to_owned(), nodes, has_backup: false, uses_disk: false };
     if let Err(problem) = plan.check(&inventory) {
         assert!(problem.place.line > 0, "{problem} has no place");
     }
     let limits: Vec<_> = plan.faults.iter().map(|fault| fault.when.times.unwrap_or(u64::MAX)).collect();
-    let judge = Judge::new(plan);
+    let judge = Evaluator::new(plan);
     for at in 0..CALLS {
         let now = Duration::from_millis(500) * u32::from(at);
-        for due in judge.due(now) {
-            judge.note_impossible(&due, "it's impossible".to_owned(), now);
+        for due in judge.take_due_events(now) {
+            judge.record_impossible(&due, "it's impossible".to_owned(), now);
         }
         let is_bare = at % 6 == 5;
         let outcome = judge.decide(

@@ -28,10 +28,10 @@ pub(crate) fn policy(input: &[u8]) {
             let facts = |name: &str| (!name.is_empty()).then(|| vec!["north".to_owned(), "7".to_owned()]);
             for action in ["kms:Encrypt", "kms:PutKeyPolicy"] {
                 let resource = "arn:aws:kms:us-east-1:111111111111:key/1234";
-                policy.decide(&AccessRequest { caller: &caller, action, resource, facts: &facts });
+                policy.decide(&AccessRequest { caller: &caller, action, resource, context: &facts });
             }
         }
-        Err(why) => assert!(why.len() < LONGEST, "{why}"),
+        Err(why) => assert!(why.to_string().len() < LONGEST, "{why}"),
     }
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn policy(input: &[u8]) {
 /// If the explanation of what is wrong is too long.
 pub(crate) fn pem(input: &[u8]) {
     if let Err(why) = objects(input, |_| true) {
-        assert!(why.len() < LONGEST, "{why}");
+        assert!(why.to_string().len() < LONGEST, "{why}");
     }
 }
 

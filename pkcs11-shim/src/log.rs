@@ -2,7 +2,9 @@
 //!
 //! With the log off, the module prints only why it can't do what another environment variable requests.
 
-pub(crate) use strongroom_client::process_log::{Level, configured, enabled, of_client, set_up, write};
+pub(crate) use strongroom_client::process_log::{
+    Level, configured, enabled, set_up, write, write_client_message,
+};
 use strongroom_model::{Error, ReturnCode};
 
 /// Logs the error that a PKCS#11 function returns. Errors that correct applications expect, such as

@@ -283,7 +283,7 @@ fn refresh_token_info(session: &Session) {
 ///
 /// The module strips a byte-order mark only in front of a user's name, which can't contain one. It sends the
 /// password unchanged, because only the node can decide in a single login attempt whether a trailing newline
-/// is part of the password (`crates/crypto/src/password.rs`).
+/// is part of the password (`crates/crypto/src/password/mod.rs`).
 struct Pin<'a>(&'a [u8]);
 
 impl<'a> Pin<'a> {

@@ -384,7 +384,7 @@ extern "C" fn after_fork_in_child() {
 
     // SAFETY: `PROCESS_STATE` is null or comes from `ProcessState::new`, whose allocation is never freed.
     if let Some(state) = unsafe { PROCESS_STATE.load(Ordering::Acquire).as_ref() } {
-        state.fork_detector.note_fork();
+        state.fork_detector.record_fork();
     }
 }
 

@@ -16,7 +16,7 @@ use strongroom_model::{
     Error, Function, HANDLES_CHANGED, Handle, IDLE_SESSION_ENDED, MechanismType, NEEDS_REINITIALIZATION,
     Result, ReturnCode, UnusualAnswer,
 };
-use strongroom_wire::{AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord};
+use strongroom_wire::{Argument, CallContext, CallNotification, CallQuery, CallRecord};
 
 use crate::abi::{Call, RawMechanism, narrow, widen};
 use crate::device::{Target, call_details};
@@ -42,7 +42,7 @@ pub(crate) struct WatchedCall<'a> {
     key: Option<Handle>,
     /// The clients of the clusters that the call concerns, each with its daemon's response to the
     /// notification.
-    clusters: Vec<(Arc<Client>, CallFacts)>,
+    clusters: Vec<(Arc<Client>, CallContext)>,
     is_recorded: bool,
     /// Whether a fault plan has simulated a restart of the HSM, which closes the process's sessions.
     has_restarted: bool,
@@ -103,7 +103,7 @@ impl<'a> WatchedCall<'a> {
             self.slot.is_some() || (function.scope() == function::Scope::Module && !function.is_local());
         // Fault plans don't count a length query as a separate call.
         if !can_fail || self.call.is_length_query() {
-            return Some(CallQuery::Facts);
+            return Some(CallQuery::Context);
         }
 
         let Some(session) = &self.session else { return Some(CallQuery::Verdict) };
@@ -187,7 +187,7 @@ impl<'a> WatchedCall<'a> {
             && let Ok(module) = state::module()
         {
             // `CallQuery::Facts` never triggers a fault, so there is no error to return.
-            let _ = self.notify_daemons(module.slots(), Scope::Module, CallQuery::Facts);
+            let _ = self.notify_daemons(module.slots(), Scope::Module, CallQuery::Context);
         }
     }
 
@@ -195,7 +195,7 @@ impl<'a> WatchedCall<'a> {
     /// without a fault plan, unless the call is recorded.
     fn notify_daemons(&mut self, slots: &[Arc<Slot>], scope: Scope, query: CallQuery) -> Result<()> {
         let clients = slots.iter().filter_map(|slot| slot.existing_client());
-        self.clusters = clients.map(|client| (client.clone(), CallFacts::default())).collect();
+        self.clusters = clients.map(|client| (client.clone(), CallContext::default())).collect();
         self.is_recorded =
             trace_file::is_on() || self.clusters.iter().any(|(client, _)| client.wants_records());
         if self.is_recorded {
@@ -221,7 +221,7 @@ impl<'a> WatchedCall<'a> {
 
     /// Returns whether the daemon behind `client` needs to be sent `query` for this call.
     fn must_notify(&self, client: &Client, query: CallQuery) -> bool {
-        if query != CallQuery::Facts {
+        if query != CallQuery::Context {
             return trace_file::is_on() || client.wants_records() || client.has_plan();
         }
 
@@ -232,41 +232,41 @@ impl<'a> WatchedCall<'a> {
     }
 
     /// Builds the notification for the call, with the cluster's handle for `key`.
-    fn build_notification(&self, key: Option<Handle>, mut query: CallQuery) -> AnnouncedCall {
+    fn build_notification(&self, key: Option<Handle>, mut query: CallQuery) -> CallNotification {
         let mut cluster_key = None;
         if let Some(session) = &self.session
             && let Some(key) = key
         {
-            if query == CallQuery::Facts {
+            if query == CallQuery::Context {
                 cluster_key = session.slot().cluster_handle_if_known(key);
             } else if let Ok(key) = session.slot().cluster_handle(key) {
                 cluster_key = Some(key);
             } else {
                 // The function's body will report the invalid handle, so no fault may hit the call.
-                query = CallQuery::Facts;
+                query = CallQuery::Context;
             }
         }
 
         let function = self.call.function().name().to_owned();
-        AnnouncedCall { function, mechanism: self.mechanism, key: cluster_key, question: query }
+        CallNotification { function, mechanism: self.mechanism, key: cluster_key, question: query }
     }
 
     /// Sends the notification to the daemon of `self.clusters[index]`, and stores its response.
     fn notify_daemon(
         &mut self,
         index: usize,
-        notification: &AnnouncedCall,
+        notification: &CallNotification,
         scope: Scope,
         options: SendOptions<'_>,
     ) -> Result<()> {
-        let (client, facts) = &mut self.clusters[index];
-        let response = client.announce(notification, scope, options);
+        let (client, context) = &mut self.clusters[index];
+        let response = client.notify_call(notification, scope, options);
 
-        *facts = response.facts;
+        *context = response.context;
         if notification.question.asks_for_verdict()
             && let Some(session) = &self.session
         {
-            session.had_fault.store(facts.fault.is_some(), Ordering::Relaxed);
+            session.had_fault.store(context.fault.is_some(), Ordering::Relaxed);
         }
         self.has_restarted |= response.has_restarted;
         DEMANDED_ANSWER.set(DEMANDED_ANSWER.get().or(response.answer));
@@ -290,8 +290,8 @@ impl<'a> WatchedCall<'a> {
         if trace_file::is_on() {
             trace_file::write(&record);
         }
-        for (client, facts) in self.clusters.into_iter().filter(|(client, _)| client.wants_records()) {
-            client.record(CallRecord { facts, ..record.clone() });
+        for (client, context) in self.clusters.into_iter().filter(|(client, _)| client.wants_records()) {
+            client.record(CallRecord { context, ..record.clone() });
         }
     }
 
@@ -314,7 +314,7 @@ impl<'a> WatchedCall<'a> {
         let mut record = CallRecord {
             arguments,
             mechanism: self.mechanism,
-            facts: self.most_relevant_response().cloned().unwrap_or_default(),
+            context: self.most_relevant_response().cloned().unwrap_or_default(),
             ..self.start.record(function.name(), result)
         };
         if self.is_inherited {
@@ -327,9 +327,11 @@ impl<'a> WatchedCall<'a> {
 
     /// Chooses the daemon's response that goes into the trace file. Among several clusters, it prefers the
     /// cluster whose fault hit the call, then a cluster with a fault plan, then the first that has responded.
-    fn most_relevant_response(&self) -> Option<&CallFacts> {
-        let responses = self.clusters.iter().map(|(_, facts)| facts);
-        responses.min_by_key(|facts| (facts.fault.is_none(), facts.plan.is_none(), facts.process.is_none()))
+    fn most_relevant_response(&self) -> Option<&CallContext> {
+        let responses = self.clusters.iter().map(|(_, context)| context);
+        responses.min_by_key(|context| {
+            (context.fault.is_none(), context.plan.is_none(), context.process.is_none())
+        })
     }
 
     /// Returns the mechanism and the key of the operation that the call continues, or else those in the
@@ -361,5 +363,5 @@ pub(crate) fn plan_demands(answer: UnusualAnswer) -> bool {
 /// and the node holds no unused fault from the session's previous call.
 fn try_skip_notification(session: &Session, function: Function) -> bool {
     !session.had_fault.load(Ordering::Relaxed)
-        && session.slot().existing_client().is_some_and(|client| client.skip_announcement(function.name()))
+        && session.slot().existing_client().is_some_and(|client| client.skip_notification(function))
 }

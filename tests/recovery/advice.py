@@ -24,9 +24,9 @@ COMMANDS = (
 # The files in `crates/` that give such advice, and the tests in this directory that type it.
 TYPED_BY = {
     "daemon-backups/src/error.rs": "damaged_and_incomplete_backups machine_with_outdated_root_keys",
-    "daemon/src/manager/unserved.rs": "damaged_cluster_gets stores_without services_create lost_cluster lost_ca",
-    "daemon/src/monitoring/troubles/backups.rs": "damaged_and_incomplete_backups",
-    "daemon/src/monitoring/troubles/clock.rs": "deletions_wait_for_a_confirmed_clock",
+    "daemon/src/manager/unavailable.rs": "damaged_cluster_gets stores_without services_create lost_cluster lost_ca",
+    "daemon/src/monitoring/problems/backups.rs": "damaged_and_incomplete_backups",
+    "daemon/src/monitoring/problems/clock.rs": "deletions_wait_for_a_confirmed_clock",
     "daemon/src/recovery/consistency/inventory.rs": "lost_inventory store_that_disappears no_loss_of_a_listed_file",
     "daemon/src/recovery/consistency/root_keys.rs": "lost_maker_key lost_key_ring damaged_files",
     "daemon/src/recovery/plan/warnings.rs": "ca_revokes_later_certificates damaged_and_incomplete_backups",
@@ -35,21 +35,21 @@ TYPED_BY = {
     "node/src/users/reset.rs": "locked_sole_officer",
     "store/src/error.rs": "stores_without_markers",
     "store/src/etcd/history.rs": "running_machine_names_the_snapshot new_cluster_of_that_name",
-    "strongroom/src/client_config.rs": "damaged_files",
-    "strongroom/src/commands/backup.rs": "new_keys_are_in_the_advised_backup",
+    "strongroom/src/config/client_toml.rs": "damaged_files",
+    "strongroom/src/commands/backup/mod.rs": "new_keys_are_in_the_advised_backup",
     "strongroom/src/commands/backup/text.rs": "damaged_and_incomplete_backups",
     "strongroom/src/commands/cluster.rs": "deleted_cluster_is_restored",
     "strongroom/src/commands/root_keys.rs": "machine_with_outdated_root_keys",
-    "strongroom/src/secrets.rs": "damaged_files",
+    "strongroom/src/config/secrets.rs": "damaged_files",
 }
 ELSEWHERE = {
     # The same command again, in crashes.py.
     "daemon/src/manager/restore_marker.rs",
     # Several commands on several machines, in tests/cluster/several_machines/damage.rs.
-    "store/src/etcd/discarding.rs",
+    "store/src/etcd/discard.rs",
     # These name a command for something else than recovery.
     "aws-cloudhsm/src/resources/creation.rs",
-    "faults/src/possible.rs",
+    "faults/src/feasibility.rs",
     "node/src/masked.rs",
 }
 

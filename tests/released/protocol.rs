@@ -128,7 +128,7 @@ fn client_takes_quirks_by_name_and_ignores_unknown_ones() {
     let renamed = |message: Vec<u8>| unhex(&hex(&message).replace(&hex(b"zero-iv"), &hex(b"unknown")));
 
     for (protocol, expected) in
-        [(13, Quirks::USUAL.in_32_bits()), (14, Quirks::USUAL.with(Quirk::ZeroIv, false))]
+        [(13, Quirks::DEFAULT.in_32_bits()), (14, Quirks::DEFAULT.with(Quirk::ZeroIv, false))]
     {
         let mut stream = connect(&cluster);
         let hello = bytes_of(&Hello { protocol, ..Hello::new(InstanceId([1; 16])) });

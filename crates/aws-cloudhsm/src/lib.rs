@@ -16,4 +16,4 @@ pub mod shapes;
 
 pub use resources::RECORD_KINDS;
 pub use response::{Output, respond};
-pub use service::{API, OPERATIONS, unserved};
+pub use service::{API, OPERATIONS, unavailable};

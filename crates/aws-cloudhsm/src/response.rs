@@ -54,7 +54,7 @@ pub fn respond<I: DeserializeOwned, O: Output>(
     let output = method(input)?;
 
     let next_token = output.page_end().map(|position| list.token(&String::from(position.clone())));
-    protocol.write(&PagedOutput { output, next_token }).map_err(errors::internal)
+    protocol.write(&PagedOutput { output, next_token }).map_err(|error| errors::internal(error.to_string()))
 }
 
 impl<O: Output> Serialize for PagedOutput<O> {

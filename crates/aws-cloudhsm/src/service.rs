@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_aws::{
-    Api, CallCounts, Caller, Exception, Operation, Protocol, Service, Unserved, operations,
+    Api, CallCounts, Caller, Exception, Operation, Protocol, Service, UnavailableService, operations,
 };
 
 use crate::resources::ResourceManager;
@@ -47,8 +47,8 @@ operations! {
 }
 
 /// Returns a stand-in for the API that fails every call with `cause`, for when the records can't be opened.
-pub fn unserved(cause: String) -> Arc<dyn Service> {
-    Arc::new(Unserved::new(&API, OPERATIONS, cause))
+pub fn unavailable(cause: String) -> Arc<dyn Service> {
+    Arc::new(UnavailableService::new(&API, OPERATIONS, cause))
 }
 
 impl Service for ResourceManager {

@@ -1,7 +1,7 @@
 //! Reports from the records for the daemon's status and consistency checks: failed key stores, the logins of
 //! key stores, and the key material that the clusters must hold.
 
-use strongroom_aws::{KeyMaterial, KeyStoreLogin, MaterialVersion, ServiceTrouble};
+use strongroom_aws::{KeyMaterial, KeyStoreLogin, MaterialVersion, ServiceProblem};
 use strongroom_model::KMS_CLUSTER;
 
 use crate::keys::material::material_name;
@@ -31,11 +31,11 @@ impl Kms {
 
 impl State {
     /// Returns a problem report for each key store whose last connection attempt failed.
-    pub(crate) fn failed_stores(&self) -> Vec<ServiceTrouble> {
+    pub(crate) fn failed_stores(&self) -> Vec<ServiceProblem> {
         self.stores
             .values()
             .filter(|store| store.state == ConnectionState::Failed)
-            .map(|store| ServiceTrouble {
+            .map(|store| ServiceProblem {
                 cluster: store.cluster_id().unwrap_or(KMS_CLUSTER).to_owned(),
                 text: format!("KMS can't connect the key store {}", store.id),
                 cause: format!(

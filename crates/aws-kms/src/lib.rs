@@ -52,7 +52,7 @@ use xks::client::ProxyClients;
 
 pub use clusters::{Clusters, CustomerCluster, KMS_USER};
 pub use declared::{Seed, SeedError};
-pub use service::{API, OPERATIONS, unserved};
+pub use service::{API, OPERATIONS, unavailable};
 pub use state::RECORD_KINDS;
 pub use xks::client::ProxyAddress;
 pub use xks::server::XksServer;
@@ -146,7 +146,7 @@ impl Kms {
     }
 
     fn check_region(&self, region: &Region) -> Result<(), Exception> {
-        region.check_among(&self.config.regions).map_err(errors::validation)
+        region.check_among(&self.config.regions).map_err(|error| errors::validation(error.to_string()))
     }
 
     /// Returns when a transient key state that starts at `start` is over.

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use strongroom_aws::hsm::ConnectError;
 use strongroom_aws::trail::parameters;
 use strongroom_aws::{
     Api, CallCounts, Caller, Exception, HostedService, KeyMaterial, KeyStoreLogin, Operation, Protocol,
-    Service, ServiceTrouble, Unserved, Worker, operations,
+    Service, ServiceProblem, UnavailableService, Worker, operations,
 };
 use strongroom_model::KMS_CLUSTER;
 use strongroom_store::{Export, RecordsError, Store};
@@ -100,8 +101,8 @@ operations! {
 
 /// Returns a stand-in for a KMS that couldn't be started. It fails every call, and names `cause` in the
 /// error.
-pub fn unserved(cause: String) -> Arc<dyn Service> {
-    Arc::new(Unserved::new(&API, OPERATIONS, cause))
+pub fn unavailable(cause: String) -> Arc<dyn Service> {
+    Arc::new(UnavailableService::new(&API, OPERATIONS, cause))
 }
 
 impl Service for Kms {
@@ -161,12 +162,12 @@ impl Service for Kms {
         }
 
         let mut response = outcome?;
-        let body = protocol.write(&response).map_err(errors::internal);
+        let body = protocol.write(&response).map_err(|error| errors::internal(error.to_string()));
         wipe(&mut response);
         body
     }
 
-    fn refused(&self, caller: &Caller, operation: Operation, exception: &Exception) {
+    fn on_rejected(&self, caller: &Caller, operation: Operation, exception: &Exception) {
         self.log_call(FinishedCall {
             caller,
             operation,
@@ -214,8 +215,8 @@ impl HostedService for Kms {
         }
     }
 
-    fn troubles(&self) -> Vec<ServiceTrouble> {
-        let worker_problem = self.worker.trouble(KMS_CLUSTER, "KMS can't do its background work");
+    fn problems(&self) -> Vec<ServiceProblem> {
+        let worker_problem = self.worker.problem(KMS_CLUSTER, "KMS can't do its background work");
         worker_problem.into_iter().chain(self.records.read().failed_stores()).collect()
     }
 
@@ -247,7 +248,7 @@ impl HostedService for Kms {
         self.store_logins()
     }
 
-    fn create_cluster(&self) -> Result<(), String> {
+    fn create_cluster(&self) -> Result<(), ConnectError> {
         self.own_cluster.get().map(drop)
     }
 

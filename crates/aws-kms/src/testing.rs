@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use strongroom_aws::hsm::LazyHsm;
+use strongroom_aws::hsm::{ConnectError, LazyHsm};
 use strongroom_aws::{AccountId, Region, SystemClock};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::Blob;
@@ -22,7 +22,7 @@ struct NoClusters;
 
 impl Clusters for NoClusters {
     fn own(&self, _password: Blob) -> LazyHsm {
-        LazyHsm::new(|| Err("these tests have no cluster".to_owned()), || None)
+        LazyHsm::new(|| Err(ConnectError::new("these tests have no cluster")), || None)
     }
 
     fn find(&self, _account: &AccountId, _region: &Region, _id: &str) -> Option<CustomerCluster> {

@@ -173,7 +173,7 @@ impl SigningAlgorithm {
 
 impl Signing {
     fn with_digest(scheme: Scheme, hash: Hash) -> Result<Self> {
-        let algorithm = SignatureAlgorithm::of(scheme, hash).expect("the table has each signing algorithm");
+        let algorithm = SignatureAlgorithm::find(scheme, hash).expect("the table has each signing algorithm");
         let oid = Oid(algorithm.oid.as_bytes().into());
         let kind = algorithm.mechanism;
 

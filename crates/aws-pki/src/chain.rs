@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use strongroom_aws::shown;
+use strongroom_aws::quoted;
 use strongroom_crypto::x509::is_blank;
 use strongroom_text::{blocks, decode, is_der};
 
@@ -217,7 +217,7 @@ pub(crate) fn pem_text(file: &[u8], member: &str) -> Result<String> {
 fn decode_pem(text: &str, member: &str) -> Result<Vec<Vec<u8>>> {
     let blocks = blocks(text);
     if let Some(block) = blocks.iter().find(|block| block.label() != "CERTIFICATE") {
-        let problem = format!("has a PEM block of {}: give only certificates", shown(block.label()));
+        let problem = format!("has a PEM block of {}: give only certificates", quoted(block.label()));
         return Err(malformed(member, problem));
     }
 

@@ -7,7 +7,7 @@
 use std::net::IpAddr;
 
 use der::{Any, Sequence, Tagged};
-use strongroom_aws::shown;
+use strongroom_aws::quoted;
 use thiserror::Error;
 
 use crate::asn1::Extension;
@@ -41,7 +41,7 @@ pub(crate) enum ConstraintsError {
 /// A name that violates name constraints. It's displayed as a noun phrase, such as
 /// `the DNS name "a.example"`.
 #[derive(Debug, Error)]
-#[error("the {kind} {}", shown(.name))]
+#[error("the {kind} {}", quoted(.name))]
 pub(crate) struct ForbiddenName {
     kind: &'static str,
     name: String,

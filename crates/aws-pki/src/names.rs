@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::fmt::{self, Write};
 
 use der::{Any, Decode, Encode, Tag, Tagged};
-use strongroom_aws::shown;
+use strongroom_aws::quoted;
 use strongroom_model::hex;
 
 use crate::asn1::{AttributeTypeAndValue, Extension, constructed, elements, find_extension, primitive};
@@ -66,7 +66,7 @@ impl Name {
 
     /// Returns the name in quotes and shortened, for an error message.
     pub(crate) fn quoted(&self) -> String {
-        shown(&self.to_string())
+        quoted(&self.to_string())
     }
 
     /// Returns the values of all `emailAddress` attributes.

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use der::{DecodeValue, EncodeValue, FixedTag, Header, Length, Reader, Tag, Writer};
-use strongroom_aws::shown;
+use strongroom_aws::quoted;
 
 use crate::{PkiError, Result};
 
@@ -78,7 +78,7 @@ impl Oid {
         Self::parse(text).ok_or_else(|| {
             PkiError::InvalidArgs(format!(
                 "{member} must be an object identifier without leading zeros, such as 1.3.6.1.4.1.32473.1, and is {}.",
-                shown(text)
+                quoted(text)
             ))
         })
     }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use der::asn1::{Ia5StringRef, PrintableStringRef};
 use der::{Any, Encode, Tag};
 use serde::{Deserialize, Serialize};
-use strongroom_aws::shown;
+use strongroom_aws::quoted;
 
 use crate::asn1::{AttributeTypeAndValue, constructed, wrapped};
 use crate::names::{self, Name};
@@ -200,7 +200,7 @@ pub(crate) fn encode_ascii(tag: Tag, text: &str, member: &str) -> Result<Any> {
     if !text.is_ascii() || text.contains(char::is_control) {
         return Err(PkiError::InvalidArgs(format!(
             "{member} must have printable ASCII characters only, and is {}: write an international domain in Punycode (xn--).",
-            shown(text)
+            quoted(text)
         )));
     }
 
@@ -221,7 +221,7 @@ fn encode_rdn(oid: Oid, text: &str, member: &str) -> Result<Any> {
     if !is_valid {
         return Err(PkiError::InvalidArgs(format!(
             "{member} is {}, but the attribute {oid} takes only the characters of the type {tag}: remove the others.",
-            shown(text)
+            quoted(text)
         )));
     }
 
@@ -242,7 +242,7 @@ fn encode_ip_address(address: &str, member: &str) -> Result<Any> {
         Ok(IpAddr::V6(address)) => Ok(Any::new(names::IP, address.octets())?),
         Err(_) => Err(PkiError::InvalidArgs(format!(
             "{member} must be one address, such as 192.0.2.1 or 2001:db8::1, and is {}.",
-            shown(address)
+            quoted(address)
         ))),
     }
 }

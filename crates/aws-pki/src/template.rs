@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use strongroom_aws::shown;
+use strongroom_aws::quoted;
 use x509_cert::ext::pkix::KeyUsages::{self, CRLSign, DigitalSignature, KeyCertSign, KeyEncipherment};
 
 use self::Role::{CriticalLeaf, Leaf, Root, Subordinate};
@@ -111,7 +111,7 @@ impl Template {
         let Some(name) = arn.strip_prefix(&prefix).and_then(|rest| rest.strip_suffix("/V1")) else {
             return Err(PkiError::InvalidArgs(format!(
                 "TemplateArn must begin with {prefix} and end with /V1, and is {}.",
-                shown(arn)
+                quoted(arn)
             )));
         };
 
@@ -207,7 +207,7 @@ fn unknown_template(name: &str) -> PkiError {
     let suggestions: Vec<_> = suggestions.iter().map(Template::to_string).collect();
     PkiError::InvalidArgs(format!(
         "TemplateArn names the template {}, which doesn't exist: use one such as {}.",
-        shown(name),
+        quoted(name),
         suggestions.join(", ")
     ))
 }

@@ -116,6 +116,6 @@ fn pss_mechanism(parameters: &RsassaPssParams) -> Option<Mechanism> {
         Some(_) => return None,
     };
 
-    let kind = SignatureAlgorithm::of(Scheme::Pss, hash)?.mechanism;
+    let kind = SignatureAlgorithm::find(Scheme::Pss, hash)?.mechanism;
     Some(Mechanism { kind, params: Params::Pss { hash, mgf, salt: parameters.salt.unwrap_or(20) } })
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::policy::{AccessRequest, Decision, GlobalFacts, Policy};
+use strongroom_aws::policy::{AccessRequest, Decision, GlobalContext, Policy};
 use strongroom_aws::{Caller, Exception, Timestamp};
 use strongroom_aws_pki::{Chain, Issuer, Template};
 
@@ -78,7 +78,7 @@ impl ResolvedAuthority {
             caller: call.caller,
             action: &format!("acm-pca:{action}"),
             resource: &self.record().arn().to_string(),
-            facts: &|name| self.condition_values(call, action, name),
+            context: &|name| self.condition_values(call, action, name),
         })
     }
 
@@ -93,7 +93,7 @@ impl ResolvedAuthority {
             return Some(vec![template_arn]);
         }
 
-        GlobalFacts { caller: call.caller, now: call.now, owner: &record.account, tags: &record.tags }
+        GlobalContext { caller: call.caller, now: call.now, owner: &record.account, tags: &record.tags }
             .get(name)
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::{Exception, shown};
+use strongroom_aws::{Exception, quoted};
 use strongroom_aws_pki::{
     ApiPassthrough, Order, RevocationReason, Serial, SigningAlgorithm, Summary, Template, Validity,
     certificate_pem,
@@ -274,7 +274,7 @@ fn find_by_serial(
     let Some(serial) = Serial::read(serial) else {
         return Err(errors::invalid_request(format!(
             "CertificateSerial must be up to 16 bytes in hexadecimal, with or without colons, and is {}.",
-            shown(serial)
+            quoted(serial)
         )));
     };
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use strongroom_aws::Exception;
-use strongroom_aws::hsm::{Hsm, KeyName, LazyHsm, is_unreachable};
+use strongroom_aws::hsm::{ConnectError, Hsm, KeyName, LazyHsm, is_unreachable};
 use strongroom_aws_pki::{Configuration, ToSign, Unsigned};
 use strongroom_crypto::x509::{PemKind, to_pem};
 use strongroom_model::{AttributeType as A, CA_CLUSTER, Error, ObjectClass};
@@ -33,7 +33,7 @@ impl AuthorityKeys {
     }
 
     /// Creates the cluster without waiting for the first key to need it.
-    pub(crate) fn create_cluster(&self) -> Result<(), String> {
+    pub(crate) fn create_cluster(&self) -> Result<(), ConnectError> {
         self.hsm.get().map(drop)
     }
 

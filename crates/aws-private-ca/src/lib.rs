@@ -48,7 +48,7 @@ use state::State;
 pub use keys::CA_USER;
 pub use restoration::Restoration;
 pub use revocation::{RevocationUrl, RevocationUrlError};
-pub use service::{API, OPERATIONS, unserved};
+pub use service::{API, OPERATIONS, unavailable};
 pub use state::RECORD_KINDS;
 
 /// The configuration of Private CA.

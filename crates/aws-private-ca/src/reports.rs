@@ -132,7 +132,7 @@ impl PrivateCa {
         let location = ObjectLocation { host, path_prefix: path_prefix.trim_matches('/'), key };
 
         let response = self.report_response(request, access, &location);
-        Some(response.unwrap_or_else(|exception| s3::refusal(&exception)))
+        Some(response.unwrap_or_else(|exception| s3::error_response(&exception)))
     }
 
     fn report_response(
@@ -141,7 +141,7 @@ impl PrivateCa {
         access: &Access,
         location: &ObjectLocation<'_>,
     ) -> Result<HttpResponse, Exception> {
-        let caller = access.admit(request, &s3::API, &request_id())?;
+        let caller = access.authorize(request, &s3::API, &request_id())?;
         let (ca, report) = self.find_report(&caller, location)?;
         let content = self.report_content(&ca, &report)?;
 

@@ -8,10 +8,11 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use strongroom_aws::hsm::ConnectError;
 use strongroom_aws::trail::{CompletedCall, parameters};
 use strongroom_aws::{
     Access, Api, CallCounts, Caller, Exception, HostedService, KeyMaterial, MaterialVersion, Operation,
-    Protocol, Service, ServiceTrouble, Unserved, Worker, operations, request_id,
+    Protocol, Service, ServiceProblem, UnavailableService, Worker, operations, request_id,
 };
 use strongroom_http::{HttpRequest, HttpResponse};
 use strongroom_model::{CA_CLUSTER, ISSUED_CERTIFICATE};
@@ -80,8 +81,8 @@ operations! {
 
 /// Returns a stand-in for a Private CA that couldn't be started. It fails every call, and names `cause` in
 /// the error.
-pub fn unserved(cause: String) -> Arc<dyn Service> {
-    Arc::new(Unserved::new(&API, OPERATIONS, cause).with_files(is_file_request))
+pub fn unavailable(cause: String) -> Arc<dyn Service> {
+    Arc::new(UnavailableService::new(&API, OPERATIONS, cause).with_files(is_file_request))
 }
 
 impl Service for PrivateCa {
@@ -111,7 +112,7 @@ impl Service for PrivateCa {
         outcome.map(|response| response.body)
     }
 
-    fn refused(&self, caller: &Caller, operation: Operation, exception: &Exception) {
+    fn on_rejected(&self, caller: &Caller, operation: Operation, exception: &Exception) {
         self.log_call(caller, operation, &Value::Null, Err(exception));
     }
 
@@ -142,8 +143,8 @@ impl HostedService for PrivateCa {
         Ok(if self.clean_up_step()? { Duration::ZERO } else { POLL_INTERVAL })
     }
 
-    fn troubles(&self) -> Vec<ServiceTrouble> {
-        Vec::from_iter(self.worker.trouble(CA_CLUSTER, "Private CA can't do its background work"))
+    fn problems(&self) -> Vec<ServiceProblem> {
+        Vec::from_iter(self.worker.problem(CA_CLUSTER, "Private CA can't do its background work"))
     }
 
     /// Returns the validity periods of the certificates of all CAs that are neither disabled nor deleted.
@@ -191,7 +192,7 @@ impl HostedService for PrivateCa {
             .collect()
     }
 
-    fn create_cluster(&self) -> Result<(), String> {
+    fn create_cluster(&self) -> Result<(), ConnectError> {
         self.keys.create_cluster()
     }
 
@@ -209,7 +210,10 @@ impl PrivateCa {
         protocol: Protocol,
     ) -> Result<Response, Exception> {
         self.check_current()?;
-        call.caller.region.check_among(&self.config.regions).map_err(errors::validation)?;
+        call.caller
+            .region
+            .check_among(&self.config.regions)
+            .map_err(|error| errors::validation(error.to_string()))?;
         dispatch(self, operation.name, (call, operation, protocol))
     }
 
@@ -239,5 +243,8 @@ fn invoke<I: DeserializeOwned, O: Serialize>(
 
     let for_trail =
         if operation.changes { serde_json::to_value(&output).unwrap_or_default() } else { Value::Null };
-    Ok(Response { body: protocol.write(&output).map_err(errors::internal)?, for_trail })
+    Ok(Response {
+        body: protocol.write(&output).map_err(|error| errors::internal(error.to_string()))?,
+        for_trail,
+    })
 }

@@ -8,7 +8,7 @@ use std::fmt::Display;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_aws::policy::Policy;
-use strongroom_aws::{AccountId, Exception, shown};
+use strongroom_aws::{AccountId, Exception, quoted};
 
 use crate::access::{ApiCall, ArnOnlyInput};
 use crate::paging::{Page, Paging};
@@ -210,7 +210,7 @@ fn parse_policy(call: &ApiCall<'_>, document: &str) -> Result<Policy, Exception>
     if let Some(statement) = policy.denials().next() {
         return Err(invalid_policy(format!(
             "has the statement {} with the Effect Deny, and can only allow: remove it, and allow less",
-            shown(statement)
+            quoted(statement)
         )));
     }
     if let Some(violation) = policy.invalid_principal(region) {
@@ -219,13 +219,13 @@ fn parse_policy(call: &ApiCall<'_>, document: &str) -> Result<Policy, Exception>
     if let Some(statement) = policy.without_effect().next() {
         return Err(invalid_policy(format!(
             "has the statement {}, which needs a Principal, an Action and a Resource",
-            shown(statement)
+            quoted(statement)
         )));
     }
 
     if let Some(action) = policy.allowed_actions().find(|action| !is_shareable(action)) {
         let shareable = SHAREABLE_ACTIONS.join(", ");
-        return Err(invalid_policy(format!("allows {}, and can only allow {}", shown(action), shareable)));
+        return Err(invalid_policy(format!("allows {}, and can only allow {}", quoted(action), shareable)));
     }
     Ok(policy)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use strongroom_aws::tags::{MAX_TAGS, TagError, merge};
-use strongroom_aws::{Exception, shown};
+use strongroom_aws::{Exception, quoted};
 
 use crate::access::ApiCall;
 use crate::paging::{Page, Paging};
@@ -70,10 +70,10 @@ pub(crate) fn add_tags(tags: &mut BTreeMap<String, String>, new: &[Tag]) -> Resu
 fn tag_exception(error: TagError) -> Exception {
     match error {
         TagError::Reserved(key) => {
-            errors::invalid_tag(format!("Tags has the key {}, and only AWS uses aws:.", shown(&key)))
+            errors::invalid_tag(format!("Tags has the key {}, and only AWS uses aws:.", quoted(&key)))
         }
         TagError::Duplicate(key) => {
-            errors::invalid_tag(format!("Tags has the key {} twice: remove one.", shown(&key)))
+            errors::invalid_tag(format!("Tags has the key {} twice: remove one.", quoted(&key)))
         }
         TagError::TooMany(count) => errors::too_many_tags(format!(
             "With Tags the CA would have {count} tags, and it can have {MAX_TAGS}: remove some."

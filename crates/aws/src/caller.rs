@@ -7,6 +7,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use strongroom_model::UnusualAnswer;
+use thiserror::Error;
 
 use crate::Region;
 
@@ -98,6 +99,11 @@ impl Caller {
 #[serde(try_from = "String")]
 pub struct Identity(String);
 
+/// A string that isn't a valid [`Identity`].
+#[derive(Debug, PartialEq, Eq, Error)]
+#[error("{0:?} isn't the name of a user or a role: use one such as user/ann or role/app")]
+pub struct IdentityError(String);
+
 impl Identity {
     /// Returns the identity as it appears at the end of an ARN, such as `user/team/ann`.
     pub fn as_str(&self) -> &str {
@@ -112,14 +118,12 @@ impl Identity {
 }
 
 impl TryFrom<String> for Identity {
-    type Error = String;
+    type Error = IdentityError;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, IdentityError> {
         let name = text.strip_prefix("user/").or_else(|| text.strip_prefix("role/"));
         if !name.is_some_and(is_valid_name) {
-            return Err(format!(
-                "{text:?} isn't the name of a user or a role: use one such as user/ann or role/app"
-            ));
+            return Err(IdentityError(text));
         }
         Ok(Self(text))
     }
@@ -135,6 +139,11 @@ fn is_valid_name(name: &str) -> bool {
 #[serde(try_from = "String", into = "String")]
 pub struct AccountId(String);
 
+/// A string that isn't a valid [`AccountId`].
+#[derive(Debug, PartialEq, Eq, Error)]
+#[error("{0:?} isn't an account: use a number of twelve digits, such as 123456789012")]
+pub struct AccountIdError(String);
+
 impl AccountId {
     /// Returns the twelve digits, including leading zeros.
     pub fn as_str(&self) -> &str {
@@ -143,21 +152,21 @@ impl AccountId {
 }
 
 impl FromStr for AccountId {
-    type Err = String;
+    type Err = AccountIdError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, AccountIdError> {
         if text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_digit()) {
             Ok(Self(text.to_owned()))
         } else {
-            Err(format!("{text:?} isn't an account: use a number of twelve digits, such as 123456789012"))
+            Err(AccountIdError(text.to_owned()))
         }
     }
 }
 
 impl TryFrom<String> for AccountId {
-    type Error = String;
+    type Error = AccountIdError;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, AccountIdError> {
         text.parse()
     }
 }

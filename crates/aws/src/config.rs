@@ -49,7 +49,7 @@ impl Default for ApiConfig {
 
 /// An invalid setting in the `[aws]` section.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ConfigError {
+pub enum ConfigError {
     /// The address is outside the loopback range, and no credentials are configured.
     #[error(
         "the AWS API can delete keys, so it listens on {0} only with credentials: add [[aws.credentials]] with \
@@ -74,13 +74,8 @@ pub(crate) enum ConfigError {
 }
 
 impl ApiConfig {
-    /// Returns a message if the section has an error.
-    pub fn problem(&self) -> Option<String> {
-        self.validate().err().map(|error| error.to_string())
-    }
-
     /// Checks the rules that deserialization can't enforce, and returns the first violation.
-    pub(crate) fn validate(&self) -> Result<(), ConfigError> {
+    pub fn validate(&self) -> Result<(), ConfigError> {
         if !self.listen.ip().is_loopback() && self.credentials.is_empty() {
             return Err(ConfigError::CredentialsRequired(self.listen));
         }

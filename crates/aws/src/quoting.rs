@@ -1,7 +1,7 @@
 //! Quotes a caller's input in error messages. Long input is truncated, so that messages stay short.
 
 /// Returns a caller's input in double quotes, escaped, and truncated to 64 characters.
-pub fn shown(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     const MAX_CHARS: usize = 64;
 
     match text.char_indices().nth(MAX_CHARS) {

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Text;
+use crate::{Text, TextError};
 
 /// The prefix of the region names in each partition other than `aws` (<https://github.com/boto/botocore>,
 /// botocore/data/partitions.json).
@@ -29,6 +29,11 @@ static REGION: Text = Text::like(
 #[serde(try_from = "String", into = "String")]
 pub struct Region(String);
 
+/// A region that the daemon's configuration excludes.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("The region {0} isn't one of those in the section [aws] of the daemon's configuration.")]
+pub struct RegionUnavailableError(Region);
+
 impl Region {
     /// The pattern that a region's name must match, for use in API models.
     pub const TEXT: &'static Text = &REGION;
@@ -50,31 +55,24 @@ impl Region {
     }
 
     /// Like [`Self::is_among`], but returns an error whose text is a message for the caller.
-    pub fn check_among(&self, regions: &[Self]) -> Result<(), String> {
-        if self.is_among(regions) {
-            return Ok(());
-        }
-        Err(format!(
-            "The region {self} isn't one of those in the section [aws] of the daemon's configuration."
-        ))
+    pub fn check_among(&self, regions: &[Self]) -> Result<(), RegionUnavailableError> {
+        if self.is_among(regions) { Ok(()) } else { Err(RegionUnavailableError(self.clone())) }
     }
 }
 
 impl FromStr for Region {
-    type Err = String;
+    type Err = TextError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        match Self::TEXT.violation(text) {
-            None => Ok(Self(text.to_owned())),
-            Some(violation) => Err(format!("{text:?} {violation}")),
-        }
+    fn from_str(text: &str) -> Result<Self, TextError> {
+        Self::TEXT.check(text)?;
+        Ok(Self(text.to_owned()))
     }
 }
 
 impl TryFrom<String> for Region {
-    type Error = String;
+    type Error = TextError;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, TextError> {
         text.parse()
     }
 }

@@ -48,7 +48,7 @@ impl Object<'_> {
         let conditions = if matches!(request.method, "GET" | "HEAD") { request.headers } else { &no_headers };
         if self.fails_precondition(conditions) {
             let message = "The object isn't the version that If-Match or If-Unmodified-Since names. Retry without that header.";
-            return refusal(&Exception::new(412, "PreconditionFailed", message));
+            return error_response(&Exception::new(412, "PreconditionFailed", message));
         }
 
         let mut headers = vec![("etag", self.etag()), ("last-modified", http_date(self.modified))];
@@ -68,7 +68,7 @@ impl Object<'_> {
         let len = self.content.len();
         if range.is_empty() {
             let message = format!("The header Range asks for no part of the object, which has {len} bytes.");
-            return refusal(&Exception::new(416, "InvalidRange", message));
+            return error_response(&Exception::new(416, "InvalidRange", message));
         }
         headers.push(("content-range", format!("bytes {}-{}/{len}", range.start, range.end - 1)));
         HttpResponse { status: 206, headers, body: self.content[range].to_vec() }
@@ -130,7 +130,7 @@ pub fn http_date(time: Timestamp) -> String {
 }
 
 /// Returns S3's XML error response for an exception.
-pub fn refusal(exception: &Exception) -> HttpResponse {
+pub fn error_response(exception: &Exception) -> HttpResponse {
     let code = match exception.name {
         "UnrecognizedClientException" => "InvalidAccessKeyId",
         name => error_code(name),

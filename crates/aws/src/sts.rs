@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::exception::other_emulator_hint;
 use crate::protocol::xml;
-use crate::{Api, Caller, Exception, Identity, Operation, Protocol, Service, shown};
+use crate::{Api, Caller, Exception, Identity, Operation, Protocol, Service, quoted};
 
 pub(crate) static API: Api = Api {
     name: "sts",
@@ -38,7 +38,7 @@ impl Service for Sts {
         Exception::unknown_operation(format!(
             "There is no operation {}. The daemon has only {} of STS, and the APIs of KMS and CloudHSM, and \
              that of Private CA. {}",
-            shown(name),
+            quoted(name),
             GET_CALLER_IDENTITY.name,
             other_emulator_hint("AWS_ENDPOINT_URL_STS")
         ))

@@ -24,7 +24,7 @@ use crate::fork_safe::ForkSafeLock;
 use crate::nodes::round_robin::RoundRobin;
 use crate::nodes::selection::{self, Route};
 use crate::output::log::{Level, Log, LogFn};
-use crate::send::{Patience, SendOptions};
+use crate::send::{ReconnectPolicy, SendOptions};
 
 /// The value of `renew_at_ms` while there is no ticket to renew.
 const NEVER: u64 = u64::MAX;
@@ -65,7 +65,7 @@ pub struct Client {
     pub(crate) round_robin: RoundRobin,
     /// Whether the client has ever connected to a node.
     pub(crate) has_connected: AtomicBool,
-    /// Whether [`Self::probe_patiently`] has timed out since the last successful connection.
+    /// Whether [`Self::probe_with_reconnect`] has timed out since the last successful connection.
     pub(crate) reconnect_timed_out: AtomicBool,
     pub(crate) wait: WaitStrategy,
     pub(crate) bulk_limiter: BulkLimiter,
@@ -138,7 +138,7 @@ impl Client {
     ///
     /// Returns `CKR_TOKEN_NOT_PRESENT` if no node is reachable. The message explains how to start the daemon.
     pub fn probe(&self) -> Result<Arc<ClusterInfo>> {
-        self.fetch_cluster(Patience::Probe)
+        self.fetch_cluster(ReconnectPolicy::Probe)
     }
 
     /// Like [`Self::probe`], but waits up to `reconnect_ms` for a restarting daemon if the client has reached
@@ -150,12 +150,12 @@ impl Client {
     /// # Errors
     ///
     /// Returns `CKR_TOKEN_NOT_PRESENT` if no node is reachable.
-    pub fn probe_patiently(&self) -> Result<Arc<ClusterInfo>> {
+    pub fn probe_with_reconnect(&self) -> Result<Arc<ClusterInfo>> {
         if self.reconnect_timed_out.load(Ordering::Relaxed) {
             return self.probe();
         }
 
-        match self.fetch_cluster(Patience::Reconnect) {
+        match self.fetch_cluster(ReconnectPolicy::Reconnect) {
             Err(error) if error.code == ReturnCode::DEVICE_ERROR => {
                 self.reconnect_timed_out.store(true, Ordering::Relaxed);
                 self.probe()
@@ -164,8 +164,8 @@ impl Client {
         }
     }
 
-    fn fetch_cluster(&self, patience: Patience) -> Result<Arc<ClusterInfo>> {
-        let options = SendOptions { patience, ..SendOptions::default() };
+    fn fetch_cluster(&self, reconnect: ReconnectPolicy) -> Result<Arc<ClusterInfo>> {
+        let options = SendOptions { reconnect, ..SendOptions::default() };
         let info = self.send(&Request::Info, options)?.response.into_cluster()?;
         Ok(self.update_cluster(info))
     }
@@ -189,7 +189,7 @@ impl Client {
 
         if age >= MAX_REVISION_AGE_MS {
             // An error can be ignored here, because the operation that uses the cache will fail on its own.
-            let options = SendOptions { patience: Patience::TryOnce, ..SendOptions::default() };
+            let options = SendOptions { reconnect: ReconnectPolicy::TryOnce, ..SendOptions::default() };
             let _ = self.send(&Request::Ping, options);
             self.revision_checked_at_ms.store(now, Ordering::Release);
         }

@@ -33,7 +33,7 @@ mod token_daemon;
 pub use calls::call::Call;
 pub use calls::call_start::CallStart;
 pub use calls::failures::{Failure, begin_call};
-pub use calls::notification::{Announced, Scope};
+pub use calls::notification::{NotificationResult, Scope};
 pub use calls::watch::{is_watched, watch_always};
 pub use client::Client;
 pub use config::{
@@ -49,5 +49,5 @@ pub use output::log::{Level, LogFn};
 pub use output::output_file::{hold_output_files, release_output_files};
 pub use output::{process_log, trace_file};
 pub use search::Search;
-pub use send::{NodeResponse, Patience, SendOptions, stop_reconnecting};
-pub use token_daemon::{Admitted, TokenDaemon};
+pub use send::{NodeResponse, ReconnectPolicy, SendOptions, stop_reconnecting};
+pub use token_daemon::{RunningDaemon, TokenDaemon};

@@ -12,7 +12,7 @@ use strongroom_wire::{Found, Request, Response};
 
 use crate::client::Client;
 use crate::nodes::selection::Route;
-use crate::send::Patience;
+use crate::send::ReconnectPolicy;
 
 /// The cursor that skips all token objects. Session objects have higher handles than any token object.
 const AFTER_TOKEN_OBJECTS: Option<Handle> = Some(Handle(Handle::MAX_TOKEN));
@@ -51,9 +51,9 @@ impl Search {
     /// # Errors
     ///
     /// Returns the error of `send` if the login has ended, or if no node can search the token objects.
-    pub fn ask(
+    pub fn fetch_page(
         &mut self,
-        send: impl FnOnce(&Request, Route, Patience) -> Result<Response>,
+        send: impl FnOnce(&Request, Route, ReconnectPolicy) -> Result<Response>,
     ) -> Result<Vec<ObjectInfo>> {
         let Some(&source) = self.sources.front() else { return Ok(Vec::new()) };
         let Source { route, after } = source;
@@ -63,8 +63,8 @@ impl Search {
         // Every node has the token objects, so there is no need to wait for this
         // particular node to reconnect.
         let policy = match route {
-            Route::Node(_) if source.includes_token_objects() => Patience::TryOnce,
-            _ => Patience::Reconnect,
+            Route::Node(_) if source.includes_token_objects() => ReconnectPolicy::TryOnce,
+            _ => ReconnectPolicy::Reconnect,
         };
 
         match send(&request, route, policy) {

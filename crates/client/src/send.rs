@@ -47,9 +47,10 @@ pub struct SendOptions<'a> {
     /// its response was lost.
     pub extras: Option<&'a Extras>,
     /// Whether to keep trying if no node is reachable.
-    pub patience: Patience,
+    pub reconnect: ReconnectPolicy,
     /// The payload for a request whose own payload ([`Request::last_data`]) is left empty. The client sends
-    /// it without copying it into a frame, which is worthwhile from [`strongroom_wire::LONG`] bytes on.
+    /// it without copying it into a frame, which is worthwhile from [`strongroom_wire::MIN_LONG_DATA_LEN`]
+    /// bytes on.
     pub long_data: &'a [u8],
     /// An output buffer for the payload of the response to a request with `long_data`. The client may leave
     /// the buffer unused, and return the payload in the response instead.
@@ -58,7 +59,7 @@ pub struct SendOptions<'a> {
 
 /// What [`Client::send`] does if no node is reachable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Patience {
+pub enum ReconnectPolicy {
     /// Keep trying for up to `reconnect_ms`, provided that this process has reached the cluster before.
     #[default]
     Reconnect,
@@ -122,7 +123,7 @@ struct Backoff {
 impl SendOptions<'_> {
     /// Returns the options for a request that isn't worth waiting for if no node is reachable.
     pub(crate) fn probe(route: Route) -> Self {
-        Self { route, patience: Patience::Probe, ..Self::default() }
+        Self { route, reconnect: ReconnectPolicy::Probe, ..Self::default() }
     }
 }
 
@@ -199,9 +200,9 @@ impl Client {
             }
 
             let was_reachable =
-                options.patience != Patience::Probe && self.has_connected.load(Ordering::Acquire);
+                options.reconnect != ReconnectPolicy::Probe && self.has_connected.load(Ordering::Acquire);
             if was_reachable
-                && may_reconnect(options.patience, &failures)
+                && may_reconnect(options.reconnect, &failures)
                 && let Some(delay) = backoff.next_delay()
             {
                 std::thread::sleep(delay);
@@ -342,8 +343,10 @@ impl Backoff {
 
 /// Returns whether another round may follow a failed one. A round without any failures had no eligible node
 /// to try, so waiting wouldn't help.
-fn may_reconnect(policy: Patience, failures: &NodeFailures) -> bool {
-    policy == Patience::Reconnect && !IS_PROCESS_EXITING.load(Ordering::Relaxed) && !failures.is_empty()
+fn may_reconnect(policy: ReconnectPolicy, failures: &NodeFailures) -> bool {
+    policy == ReconnectPolicy::Reconnect
+        && !IS_PROCESS_EXITING.load(Ordering::Relaxed)
+        && !failures.is_empty()
 }
 
 #[cfg(test)]

@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use strongroom_model::{Blob, Error, Result, ReturnCode, Role};
 use strongroom_os::application::is_privileged;
-use strongroom_os::socket::CONNECT_LIMIT;
+use strongroom_os::socket::CONNECT_TIMEOUT;
 use strongroom_os::{files, on_demand};
 use strongroom_softhsm_files::{AccessSecret, Prover, TokenDirectory, homes};
 use strongroom_text::CommandTarget;
 use strongroom_wire::Stream;
-use strongroom_wire::token_gate::{self as gate, Admission, Answer, Greeting, Request, Run, receive};
+use strongroom_wire::token_gate::{self as gate, Authorization, Greeting, Request, Response, Run, receive};
 
 use crate::config::{ClusterConfig, Config, Endpoint};
 use crate::connection::dial::Address;
@@ -60,7 +60,7 @@ pub struct TokenDaemon {
 
 /// A running daemon that has authorized this process to connect to its nodes.
 #[derive(Debug)]
-pub struct Admitted {
+pub struct RunningDaemon {
     /// The daemon's home directory.
     pub home: PathBuf,
     /// The `client.toml` with the options of the enclosing run, if there is one.
@@ -84,9 +84,11 @@ enum DaemonError {
     UntrustedUser { home: PathBuf, user: u32 },
     #[error("its daemon doesn't answer: end it with `{}`", CommandTarget::of_home(.0).command("down"))]
     Unresponsive(PathBuf),
-    /// The daemon failed to start or rejected this process, with this message.
+    /// The daemon failed to start, and reported this line.
     #[error("{0}")]
-    Rejected(String),
+    StartFailed(String),
+    #[error(transparent)]
+    NotAuthorized(#[from] gate::AuthorizationError),
 }
 
 impl TokenDaemon {
@@ -99,10 +101,10 @@ impl TokenDaemon {
     pub fn new(directory: TokenDirectory, slot: u64, command: &Path) -> io::Result<Arc<Self>> {
         let home = directory.home(slot)?;
         let run = directory_in_variable(gate::RUN_VARIABLE)
-            .map(|run| Run { folder: run, exploration: directory_in_variable(gate::EXPLORE_VARIABLE) });
+            .map(|run| Run { directory: run, exploration: directory_in_variable(gate::EXPLORE_VARIABLE) });
 
         Ok(Arc::new(Self {
-            is_of_softhsm: directory.is_of_softhsm(),
+            is_of_softhsm: directory.is_written_by_softhsm(),
             directory,
             slot,
             command: command.to_owned(),
@@ -169,7 +171,7 @@ impl TokenDaemon {
     /// # Errors
     ///
     /// Returns `CKR_DEVICE_ERROR` with the reason. The first such error is also printed to standard error.
-    pub fn reach(&self) -> Result<Admitted> {
+    pub fn reach(&self) -> Result<RunningDaemon> {
         self.find_or_start().map_err(|error| self.report_error(ReturnCode::DEVICE_ERROR, &error))
     }
 
@@ -202,7 +204,7 @@ impl TokenDaemon {
         self.is_verified.load(Ordering::Relaxed)
     }
 
-    fn find_or_start(&self) -> Result<Admitted, DaemonError> {
+    fn find_or_start(&self) -> Result<RunningDaemon, DaemonError> {
         if let Some(daemon) = self.handshake(&self.home)? {
             return Ok(daemon);
         }
@@ -232,7 +234,7 @@ impl TokenDaemon {
 
     /// Starts a daemon in the token's current home directory unless one is running,
     /// and performs the handshake.
-    fn start_and_handshake(&self) -> Result<Option<Admitted>, DaemonError> {
+    fn start_and_handshake(&self) -> Result<Option<RunningDaemon>, DaemonError> {
         let home = self.directory.home(self.slot).map_err(DaemonError::UnreadableToken)?;
         if !homes::has_daemon(&home) {
             self.start(&home)?;
@@ -256,19 +258,19 @@ impl TokenDaemon {
             .map_err(|error| DaemonError::Spawn { command: self.command.clone(), error })?;
 
         match status_line {
-            Some(line) if line != gate::READY => Err(DaemonError::Rejected(line)),
+            Some(line) if line != gate::READY => Err(DaemonError::StartFailed(line)),
             _ => Ok(()),
         }
     }
 
     /// Performs the handshake with the daemon in `home`. Returns `None` if no daemon is running there, or if
     /// the daemon is shutting down.
-    fn handshake(&self, home: &Path) -> Result<Option<Admitted>, DaemonError> {
+    fn handshake(&self, home: &Path) -> Result<Option<RunningDaemon>, DaemonError> {
         let is_original_home = home == self.home;
         let connection = if is_original_home {
-            self.gate.connect(CONNECT_LIMIT)
+            self.gate.connect(CONNECT_TIMEOUT)
         } else {
-            gate_address(home).connect(CONNECT_LIMIT)
+            gate_address(home).connect(CONNECT_TIMEOUT)
         };
         let Ok(mut stream) = connection else { return Ok(None) };
 
@@ -285,8 +287,8 @@ impl TokenDaemon {
         // A send error can be ignored. If the daemon has exited, the following receive detects that.
         let _ = gate::send(&mut stream, &request);
 
-        let Admission { client_config, warning } = match receive::<Answer>(&mut stream, WORK_TIMEOUT) {
-            Ok(Some(response)) => response.map_err(DaemonError::Rejected)?,
+        let Authorization { client_config, warning } = match receive::<Response>(&mut stream, WORK_TIMEOUT) {
+            Ok(Some(response)) => response?,
             Ok(None) => return Ok(None),
             Err(_) => return Err(DaemonError::Unresponsive(home.to_owned())),
         };
@@ -295,7 +297,7 @@ impl TokenDaemon {
         }
 
         self.is_verified.fetch_or(is_original_home, Ordering::Relaxed);
-        Ok(Some(Admitted { home: home.to_owned(), client_config }))
+        Ok(Some(RunningDaemon { home: home.to_owned(), client_config }))
     }
 
     /// Receives the daemon's greeting, and checks that the daemon can be trusted. Returns `None` if the
@@ -340,7 +342,10 @@ impl TokenDaemon {
         if let Ok(mut last_warning) = self.last_warning.try_lock()
             && *last_warning != warning
         {
-            process_log::tell_user(format_args!("the token {}: {warning}", self.directory.path().display()));
+            process_log::report_to_user(format_args!(
+                "the token {}: {warning}",
+                self.directory.path().display()
+            ));
             *last_warning = warning;
         }
     }
@@ -349,7 +354,7 @@ impl TokenDaemon {
     fn report_error(&self, code: ReturnCode, cause: &dyn std::error::Error) -> Error {
         let message = format!("the token {} can't be used: {cause}", self.directory.path().display());
         if !self.has_reported_error.swap(true, Ordering::Relaxed) {
-            process_log::tell_user(format_args!("{message}"));
+            process_log::report_to_user(format_args!("{message}"));
         }
         Error::new(code, message)
     }
@@ -363,7 +368,7 @@ impl PartialEq for TokenDaemon {
 
 impl Eq for TokenDaemon {}
 
-impl Admitted {
+impl RunningDaemon {
     /// Returns a node's current address if it differs from the `configured` one. The daemon's home directory
     /// changes when, for example, a script replaces the token's directory with a copy.
     pub(crate) fn relocated_address(&self, configured: &Endpoint) -> Option<Address> {

@@ -73,7 +73,7 @@ fn after_a_logout_connections_have_no_login() {
     assert_eq!(attached(&node)[1..], [some("first"), some(""), None]);
 
     client.login(0, login()).unwrap();
-    client.forget();
+    client.discard_login();
     assert_eq!(client.identity(), None);
     client.call(Route::Any, 0, &random()).unwrap();
     assert_eq!(attached(&node)[5], some(""));
@@ -92,7 +92,7 @@ fn a_login_tells_the_node_what_became_of_the_last_one() {
     assert_eq!(told(), EarlierLogin::None);
     client.logout().unwrap();
     assert_eq!(told(), EarlierLogin::Ended);
-    client.forget();
+    client.discard_login();
     assert_eq!(told(), EarlierLogin::MayHold);
 }
 

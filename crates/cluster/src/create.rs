@@ -18,7 +18,7 @@ use strongroom_store::{Store, Write};
 use strongroom_wire::QuorumSettings;
 
 use crate::ClusterError;
-use crate::certificates::Issue;
+use crate::certificates::CertificateSource;
 use crate::commit::batch::{Batch, BatchBase, SealedBatch};
 use crate::commit::draft::Draft;
 use crate::records::keys::{BOOTS, HANDLES, MEMBERS, META, encode_machine};
@@ -62,7 +62,7 @@ pub struct CreateOptions {
     /// Whether the daemon's owner may reset passwords. `None` selects the profile's default.
     pub password_reset: Option<bool>,
     /// Who issues the cluster's TLS certificate.
-    pub certificates: Issue,
+    pub certificates: CertificateSource,
 }
 
 /// The officers of a new cluster. By default there is only `admin`, who needs no approval.

@@ -59,7 +59,7 @@ pub enum ClusterError {
     #[error(
         "cluster {cluster} and its nodes have started {starts} times, and handles of session keys must not be reused: create a new cluster"
     )]
-    WornOut {
+    StartsExhausted {
         /// The cluster's name.
         cluster: String,
         /// The number of starts.

@@ -28,12 +28,12 @@ mod system_clock;
 mod tests;
 
 pub use backup::{
-    Backup, BackupRoots, Header as BackupHeader, Image, ImageCluster, ImageWriter, Lineage, MAX_IMAGE,
-    RestoreOptions, SealedImage, Summary as BackupSummary,
+    Archive, ArchiveWriter, ArchivedCluster, Backup, BackupRoots, Header as BackupHeader, Lineage,
+    MAX_ARCHIVE_SIZE, RestoreOptions, SealedArchive, Summary as BackupSummary,
 };
 pub use certificates::{
-    ApiChain, Authority, AuthorityKind, Certificates, HardwareRoots, Issue, RENEWAL_PERIOD, Renewal,
-    TlsIdentity, TrustedClients,
+    ApiChain, Authority, AuthorityKind, CertificateSource, Certificates, HardwareRoots, RENEWAL_PERIOD,
+    Renewal, TlsIdentity, TrustedClients,
 };
 pub use cluster::{Cluster, Info};
 pub use commit::slow_commits::SlowCommit;

@@ -339,7 +339,7 @@ impl Cluster {
     }
 
     /// Drops this daemon's nodes that another daemon has removed from the cluster, and returns their numbers.
-    pub fn forget_removed(&self) -> Vec<NodeId> {
+    pub fn drop_removed_nodes(&self) -> Vec<NodeId> {
         let _control = self.nodes.lock();
         let members = self.members();
         let removed: Vec<_> = self.own_nodes().into_iter().filter(|id| !members.contains(id)).collect();
@@ -397,7 +397,7 @@ fn with_addresses(mut machine: Machine, members: &[Member]) -> Machine {
 /// earlier starts.
 fn next_boot(cluster: &str, boots: u64) -> Result<u64, ClusterError> {
     if boots >= Handle::MAX_BOOTS {
-        return Err(ClusterError::WornOut { cluster: cluster.to_owned(), starts: boots });
+        return Err(ClusterError::StartsExhausted { cluster: cluster.to_owned(), starts: boots });
     }
     Ok(boots)
 }

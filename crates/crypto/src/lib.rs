@@ -42,7 +42,7 @@ pub use ffi::key_files::{DecryptError, decrypt_pkcs8, decrypt_pkcs12};
 pub use ffi::prime::prime_search_cancellation;
 pub use key::approver::ApproverKey;
 pub use key::{Key, complete_import, curve_bits, named_curve, real_key_type};
-pub use operations::family::{Derived, Encapsulated, Parameters, Wanted};
+pub use operations::family::{DerivationRequest, Derived, Encapsulated, Parameters};
 pub use operations::generate::{KeyPair, generate_key, generate_pair, generate_parameters, generate_secret};
 pub use operations::one_shot::{
     Input, decapsulate, decrypt, decrypt_owned, derive, derive_all, encapsulate, encrypt, encrypt_owned,

@@ -52,7 +52,7 @@ struct HeadLine {
 
 impl ChainKey {
     /// Derives the key from the root key of the home directory.
-    pub fn of(root: &SealingKey) -> Self {
+    pub fn derive(root: &SealingKey) -> Self {
         Self(root.derive("audit log").to_bytes())
     }
 
@@ -181,14 +181,14 @@ mod tests {
 
     #[test]
     fn head_round_trips_with_fixed_length() {
-        let key = ChainKey::of(&SealingKey::generate());
+        let key = ChainKey::derive(&SealingKey::generate());
         let head = |sequence| Head { hsm: "0123456789abcdef-0".to_owned(), sequence, hash: hash(b"x") };
         let line = key.seal_head(&head(Some(0)));
         assert_eq!(line.len(), key.seal_head(&head(None)).len());
         assert_eq!(key.open_head(&line), Some(head(Some(0))));
         assert_eq!(key.open_head(&key.seal_head(&head(None))), Some(head(None)));
         assert_eq!(key.open_head(&line[..line.len() - 1]), Some(head(Some(0))));
-        assert_eq!(ChainKey::of(&SealingKey::generate()).open_head(&line), None);
+        assert_eq!(ChainKey::derive(&SealingKey::generate()).open_head(&line), None);
         assert!(key.open(&line[..line.len() - 1]).is_none());
         for at in 0..line.len() - 1 {
             let mut changed = line.clone();
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn line_format_is_stable() {
-        let key = ChainKey::of(&SealingKey::from_bytes(Blob::from(ROOT)).unwrap());
+        let key = ChainKey::derive(&SealingKey::from_bytes(Blob::from(ROOT)).unwrap());
         let app = (Role::CryptoUser, "app".parse::<UserName>().unwrap());
         let login = Event {
             opcode: opcode::LOGIN,

@@ -6,7 +6,7 @@ use std::{fs, io};
 use strongroom_daemon_home::{Home, HomeError, make_directory};
 use strongroom_model::NodeId;
 use strongroom_node::audit::opcode;
-use strongroom_os::files::{PRIVATE_FOLDER, remove_tree, rename};
+use strongroom_os::files::{PRIVATE_DIRECTORY, remove_tree, rename};
 
 use super::chain::ChainKey;
 use super::files;
@@ -28,7 +28,7 @@ pub(super) fn retire(home: &Home, cluster: &str, node: NodeId, key: &ChainKey) -
         .find(|name| !home.audit_of_node(name, node).exists())
         .expect("a directory has fewer entries");
 
-    make_directory(&home.audit_of(&retired_name), PRIVATE_FOLDER)?;
+    make_directory(&home.audit_of(&retired_name), PRIVATE_DIRECTORY)?;
     rename(&dir, &home.audit_of_node(&retired_name, node)).map_err(|error| HomeError::io("move", &dir, error))
 }
 

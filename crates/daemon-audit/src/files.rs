@@ -7,7 +7,7 @@ use strongroom_daemon_home::{Home, HomeError};
 use strongroom_model::NodeId;
 
 use super::chain::{ChainKey, unverified_head_sequence};
-use super::record::stored;
+use super::record::parse_unverified;
 
 /// The name of the file that identifies a stream's last record.
 pub(super) const HEAD_FILE: &str = "head";
@@ -64,7 +64,7 @@ impl Stream {
         for (.., line) in self.lines() {
             // A running daemon may have appended records since the head was read.
             if let Some(head_sequence) = head_sequence
-                && let Some(record) = str::from_utf8(line).ok().and_then(stored)
+                && let Some(record) = str::from_utf8(line).ok().and_then(parse_unverified)
                 && record.sequence > head_sequence
             {
                 continue;

@@ -28,7 +28,7 @@ use strongroom_model::limits;
 pub use chain::ChainKey;
 pub use files::{LogFile, Stream, Tail, clusters, nodes, size, streams};
 pub use logs::{LogProblem, Logs};
-pub use record::{Record, stored};
+pub use record::{Record, parse_unverified};
 pub use strongroom_node::audit::OwnerAction;
 pub use verify::{Anchor, Finding, Report, verify, verify_export};
 

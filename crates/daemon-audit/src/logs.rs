@@ -16,7 +16,7 @@ use strongroom_daemon_home::{Home, HomeError, make_directory};
 use strongroom_model::NodeId;
 use strongroom_node::Node;
 use strongroom_node::audit::{AuditSink, Beginning, OwnerAction};
-use strongroom_os::files::{PRIVATE_FOLDER, open_folder, remove_tree};
+use strongroom_os::files::{PRIVATE_DIRECTORY, open_directory, remove_tree};
 
 use super::capped_sink::CappedSink;
 use super::chain::ChainKey;
@@ -65,7 +65,8 @@ pub struct LogProblem {
 impl Logs {
     /// Creates an empty set of logs, and starts the thread that writes their heads.
     pub fn new(home: &Home, root: &SealingKey) -> Result<Self, HomeError> {
-        let handle = open_folder(home.path()).map_err(|error| HomeError::io("open", home.path(), error))?;
+        let handle =
+            open_directory(home.path()).map_err(|error| HomeError::io("open", home.path(), error))?;
 
         let sinks = Arc::<Mutex<Sinks>>::default();
         let syncer = Arc::<HeadSyncer>::default();
@@ -75,7 +76,7 @@ impl Logs {
         Ok(Self {
             home: home.clone(),
             opened_home: Arc::new((home.path().to_owned(), handle)),
-            key: Mutex::new(ChainKey::of(root)),
+            key: Mutex::new(ChainKey::derive(root)),
             sinks,
             syncer,
             is_disk_full: Arc::default(),
@@ -99,11 +100,11 @@ impl Logs {
     /// existing files away.
     pub fn switch_root_keys(&self, root: &SealingKey) {
         self.sinks.lock().clear();
-        *self.key.lock() = ChainKey::of(root);
+        *self.key.lock() = ChainKey::derive(root);
     }
 
     /// Writes all pending events, and brings the head of each stream up to date.
-    pub fn settle(&self) {
+    pub fn sync(&self) {
         sync_all(&self.sinks);
     }
 
@@ -117,11 +118,13 @@ impl Logs {
         // The stream of a restarted node is still open.
         if let Some(sink) = sinks.get(&stream_id) {
             sink.set_reboot_counter(node.boot());
-            return node.record_to(self.sink_for_node(sink), None).map_err(|error| write_error(&dir, error));
+            return node
+                .start_audit_log(self.sink_for_node(sink), None)
+                .map_err(|error| write_error(&dir, error));
         }
 
-        make_directory(&self.home.audit(), PRIVATE_FOLDER)?;
-        make_directory(&self.home.audit_of(cluster), PRIVATE_FOLDER)?;
+        make_directory(&self.home.audit(), PRIVATE_DIRECTORY)?;
+        make_directory(&self.home.audit_of(cluster), PRIVATE_DIRECTORY)?;
         let is_new_cluster = node.revision() <= MAX_NEW_CLUSTER_REVISION;
         let is_new_node = is_new_cluster || is_added;
         if is_new_node {
@@ -141,7 +144,8 @@ impl Logs {
         } else {
             Some(Beginning::Later)
         };
-        node.record_to(self.sink_for_node(&sink), beginning).map_err(|error| write_error(&dir, error))?;
+        node.start_audit_log(self.sink_for_node(&sink), beginning)
+            .map_err(|error| write_error(&dir, error))?;
 
         sinks.insert(stream_id, sink);
         Ok(())
@@ -166,7 +170,7 @@ impl Logs {
 
     /// Writes the end marker to the log of a node that was removed from its cluster, and closes the log.
     pub fn end(&self, cluster: &str, node: &Node) {
-        if let Err(error) = node.end_record() {
+        if let Err(error) = node.end_audit_log() {
             tracing::error!("the log of node {} of cluster {cluster} has no end: {error}", node.id().0);
         }
 
@@ -177,7 +181,7 @@ impl Logs {
 
     /// Closes the logs of a removed cluster. Pass `delete_files` if the cluster never served and its logs are
     /// new, so that a later cluster with the same name doesn't continue those logs.
-    pub fn forget(&self, cluster: &str, delete_files: bool) {
+    pub fn remove_cluster(&self, cluster: &str, delete_files: bool) {
         self.sinks.lock().retain(|(name, _), _| name != cluster);
         if !delete_files {
             return;
@@ -281,7 +285,7 @@ impl Logs {
 
     /// Brings all heads up to date, and returns the last record of each stream.
     pub fn heads(&self) -> Vec<AuditHead> {
-        self.settle();
+        self.sync();
 
         let sinks = self.sinks.lock();
         let heads = sinks.iter().map(|((cluster, node), sink)| AuditHead {
@@ -310,7 +314,7 @@ impl Drop for Logs {
             let _ = thread.join();
         }
 
-        self.settle();
+        self.sync();
     }
 }
 

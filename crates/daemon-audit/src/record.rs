@@ -72,7 +72,7 @@ impl Record {
 }
 
 /// Parses a line for display, without checking its MAC. Returns `None` if the line isn't a record.
-pub fn stored(line: &str) -> Option<Record> {
+pub fn parse_unverified(line: &str) -> Option<Record> {
     let mut fields: serde_json::Map<String, serde_json::Value> = serde_json::from_str(line).ok()?;
     fields.remove("mac")?;
     serde_json::from_value(fields.into()).ok()

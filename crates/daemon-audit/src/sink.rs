@@ -15,7 +15,7 @@ use strongroom_daemon_home::{HomeError, make_directory};
 use strongroom_model::{Error, Result, ReturnCode, hex};
 use strongroom_node::audit::{AuditSink, Event};
 use strongroom_os::files::{
-    IfExists, PRIVATE, PRIVATE_FOLDER, create, is_full, reserve, set_mode, status_of, truncate, write_at,
+    IfExists, PRIVATE, PRIVATE_DIRECTORY, create, is_full, reserve, set_mode, status_of, truncate, write_at,
 };
 
 use self::damage::quarantine;
@@ -105,7 +105,7 @@ impl FileSink {
         if dir.is_file() {
             quarantine(dir).map_err(|error| HomeError::io("rename", dir, error))?;
         }
-        make_directory(dir, PRIVATE_FOLDER)?;
+        make_directory(dir, PRIVATE_DIRECTORY)?;
 
         let end = StreamEnd::find(dir, hsm, key)?;
         let sink = Self {

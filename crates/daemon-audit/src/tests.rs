@@ -30,7 +30,7 @@ impl Bench {
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path().join("0");
-        Self { _dir: folder, dir, key: ChainKey::of(&SealingKey::generate()) }
+        Self { _dir: folder, dir, key: ChainKey::derive(&SealingKey::generate()) }
     }
 
     fn open(&self, reboot_counter: u64) -> (FileSink, Found) {
@@ -112,7 +112,7 @@ fn a_stream_is_written_read_and_continued() {
     bench.assert_clean(7);
     let stream = bench.stream();
     let records: Vec<_> =
-        stream.lines().map(|(.., line)| stored(str::from_utf8(line).unwrap()).unwrap()).collect();
+        stream.lines().map(|(.., line)| parse_unverified(str::from_utf8(line).unwrap()).unwrap()).collect();
     let sequence: Vec<_> = records.iter().map(|record| record.sequence).collect();
     assert_eq!(sequence, [0, 1, 2, 3, 4, 5, 6]);
     assert_eq!((records[4].reboot_counter, records[5].reboot_counter), (0, 1));
@@ -375,7 +375,7 @@ fn stream_continues_across_files() {
     bench.assert_clean(count + 2);
     // The oldest file was moved to an archive.
     let first = lines(&bench.dir.join("00000001.log"));
-    let first = stored(str::from_utf8(first[0].trim_ascii()).unwrap()).unwrap().sequence;
+    let first = parse_unverified(str::from_utf8(first[0].trim_ascii()).unwrap()).unwrap().sequence;
     fs::remove_file(bench.log()).unwrap();
     bench.assert_found(|flaw| *flaw == VerifyError::Missing { first: 0, last: first - 1 });
     let report = verify(&bench.key, &bench.stream(), Some(HSM), first, &[]);

@@ -9,10 +9,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use strongroom_cluster::SealedImage;
+use strongroom_cluster::SealedArchive;
 use strongroom_daemon_home::files::{self, FileError};
 use strongroom_daemon_home::{KeyRing, make_directory};
-use strongroom_os::files::{IfExists, PRIVATE, PRIVATE_FOLDER, create, flush, flush_parent};
+use strongroom_os::files::{IfExists, PRIVATE, PRIVATE_DIRECTORY, create, flush, flush_parent};
 use strongroom_store::etcd::DaemonId;
 
 use super::bucket::Bucket;
@@ -86,7 +86,7 @@ impl ArchiveStore {
     pub(super) fn draft(&self) -> io::Result<ArchiveFile> {
         // The directory may have been removed while the daemon runs. If it can't be recreated, creating the
         // file reports the error.
-        let _ = make_directory(&self.directory, PRIVATE_FOLDER);
+        let _ = make_directory(&self.directory, PRIVATE_DIRECTORY);
         ArchiveFile::create(&self.path(&new_id()).with_extension("new"))
     }
 
@@ -223,6 +223,6 @@ pub(super) fn is_valid_id(id: &str) -> bool {
 ///
 /// [`BackupError::Archive`] if the file isn't an archive.
 pub fn check_file(file: &File) -> Result<(), BackupError> {
-    SealedImage::parse(file)?;
+    SealedArchive::parse(file)?;
     Ok(())
 }

@@ -61,7 +61,7 @@ impl Catalog {
     pub(super) fn catch_up(&self) -> Result<(), BackupError> {
         let Some(shared) = self.shared.get() else { return Ok(()) };
 
-        shared.change_unsettled(|list| {
+        shared.change_unsynced(|list| {
             for info in list.unpublished() {
                 commit(list, Change::Put(Box::new(info)))?;
             }
@@ -106,7 +106,7 @@ impl Catalog {
         if let Err(error) = self.catch_up() {
             tracing::warn!("other machines don't know {} yet: {error}", info.id);
         } else if let Some(shared) = self.shared.get() {
-            shared.settle();
+            shared.sync();
         }
         Ok(())
     }

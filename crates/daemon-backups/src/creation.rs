@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::sync::{Arc, Weak};
 
 use strongroom_aws::stored::RecordKinds;
-use strongroom_cluster::{Backup, BackupHeader, Cluster, Image, ImageWriter, SealedImage, SystemClock};
+use strongroom_cluster::{Archive, ArchiveWriter, Backup, BackupHeader, Cluster, SealedArchive, SystemClock};
 use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState, Part};
 use strongroom_daemon_home::{AwsApi, Inventory, KeyRing, SavedPasswords};
 use strongroom_formats::v2::{ApiRecords, Installation, NamedBytes};
@@ -15,12 +15,14 @@ use strongroom_store::Export;
 
 use super::entry::{Entry, EntryError};
 use super::opened_archive::{self, backup_roots, wiping_stack};
-use super::{ArchiveFile, BackupError, Backups, OutdatedKeysError, archive_store, catalog, subsec_millis};
+use super::{
+    ArchiveFile, BackupError, Backups, ExportError, OutdatedKeysError, archive_store, catalog, subsec_millis,
+};
 
 /// Provides the records of the AWS APIs for backups.
 pub trait RecordSource: Send + Sync {
     /// Returns an API's records at a single revision, or `None` if the API has no store.
-    fn records(&self, api: AwsApi) -> Result<Option<ApiExport>, String>;
+    fn records(&self, api: AwsApi) -> Result<Option<ApiExport>, ExportError>;
 
     /// Returns whether the daemon is stopping, and has closed the APIs' stores.
     fn has_stopped(&self) -> bool;
@@ -55,18 +57,18 @@ struct Content {
 impl Backups {
     /// Sets the source from which future backups get the records of the AWS APIs. Only the first call has an
     /// effect.
-    pub fn include(&self, source: Weak<dyn RecordSource>) {
+    pub fn set_record_source(&self, source: Weak<dyn RecordSource>) {
         let _ = self.record_source.set(source);
     }
 
     /// Creates a backup of a cluster and its saved passwords. For the cluster of KMS or Private CA, the
     /// backup also includes that service's records.
-    pub fn make(&self, cluster: &Cluster, reason: BackupReason) -> Result<BackupInfo, BackupError> {
+    pub fn create(&self, cluster: &Cluster, reason: BackupReason) -> Result<BackupInfo, BackupError> {
         let name = cluster.name();
         let api = if is_service_cluster(name) { AwsApi::of_cluster(name) } else { None };
         let mut content = self.snapshot(&[cluster], api.as_slice(), Installation::default())?;
 
-        if let Some(secrets) = SavedPasswords::read(&self.home).of(name) {
+        if let Some(secrets) = SavedPasswords::read(&self.home).get(name) {
             let mut passwords = SavedPasswords::default();
             passwords.set(name, secrets.clone());
             let file = NamedBytes { name: SavedPasswords::FILE.to_owned(), content: passwords.to_file() };
@@ -80,7 +82,7 @@ impl Backups {
     ///
     /// `installation` contains the files to include. `referenced_files` are the files that the configuration
     /// refers to, of which only the paths are recorded.
-    pub fn make_whole(
+    pub fn create_for_installation(
         &self,
         primary: Option<&Cluster>,
         clusters: &[&Cluster],
@@ -110,7 +112,7 @@ impl Backups {
 
     /// Adds the backups that are embedded in an archive to the catalog. Skips those of which this
     /// installation already has an intact archive.
-    pub fn add_nested(&self, archive: &mut Image) -> Result<(), BackupError> {
+    pub fn add_nested(&self, archive: &mut Archive) -> Result<(), BackupError> {
         let archives = self.catalog.archives();
 
         for (index, entry) in archive.nested_entries().iter().enumerate() {
@@ -218,7 +220,7 @@ impl Backups {
         // Embed only the primary cluster of a backup of the installation. Otherwise each such backup would
         // contain the previous one.
         if info.parts.is_installation {
-            let whole = opened_archive::open(archive, Some(&self.keys()), None)?.image;
+            let whole = opened_archive::open(archive, Some(&self.keys()), None)?.archive;
             archive = self.extract_primary_cluster(whole).map_err(&write_error)?;
         }
 
@@ -244,10 +246,10 @@ impl Backups {
     }
 
     /// Writes a temporary archive that contains only the first cluster of `archive`.
-    fn extract_primary_cluster(&self, mut archive: Image) -> io::Result<ArchiveFile> {
+    fn extract_primary_cluster(&self, mut archive: Archive) -> io::Result<ArchiveFile> {
         let mut draft = self.catalog.archives().draft()?;
 
-        let mut writer = ImageWriter::new(&mut draft, &backup_roots(&self.keys()), archive.header.clone())?;
+        let mut writer = ArchiveWriter::new(&mut draft, &backup_roots(&self.keys()), archive.header.clone())?;
         if !archive.clusters.is_empty() {
             archive.copy_cluster(0, &mut writer)?;
         }
@@ -275,7 +277,7 @@ impl Backups {
 
         // Read the archive back, so that the catalog never lists a backup that couldn't be restored.
         let written = draft.rewound().and_then(File::try_clone).map_err(&write_error)?;
-        let archive = wiping_stack(|| SealedImage::parse(written)?.open(&backup_roots(&keys)))?;
+        let archive = wiping_stack(|| SealedArchive::parse(written)?.open(&backup_roots(&keys)))?;
 
         let derived = entry_from_archive(&archive, draft.len().map_err(&write_error)?);
         let info = BackupInfo {
@@ -287,7 +289,7 @@ impl Backups {
         };
         self.catalog.add(&info, draft)?;
         self.record_revisions(&archive);
-        self.note_newest_backup();
+        self.record_newest_backup();
         drop(archive);
 
         log_new_backup(&info);
@@ -314,7 +316,7 @@ impl Backups {
     ) -> io::Result<ArchiveFile> {
         let Content { clusters, apis, nested, mut installation } = content;
         let mut draft = self.catalog.archives().draft()?;
-        let mut writer = ImageWriter::new(&mut draft, &backup_roots(keys), header)?;
+        let mut writer = ArchiveWriter::new(&mut draft, &backup_roots(keys), header)?;
 
         for cluster in clusters {
             writer.add_cluster(&cluster)?;
@@ -342,7 +344,7 @@ impl Backups {
 
 /// Streams an API's records into an archive, and returns their summary with the count of each kind.
 fn write_api_records(
-    writer: &mut ImageWriter<impl Write>,
+    writer: &mut ArchiveWriter<impl Write>,
     api: AwsApi,
     ApiExport { export, kinds }: ApiExport,
 ) -> io::Result<ApiRecords> {
@@ -385,7 +387,7 @@ fn log_new_backup(info: &BackupInfo) {
 
 /// Builds a catalog entry from an archive of `bytes` bytes. The fields that an archive doesn't record, such
 /// as the reason and the number, get default values.
-pub(super) fn entry_from_archive(archive: &Image, bytes: u64) -> BackupInfo {
+pub(super) fn entry_from_archive(archive: &Archive, bytes: u64) -> BackupInfo {
     let BackupHeader { id, created, serial } = archive.header.clone();
     let primary = archive.clusters.iter().find(|cluster| cluster.lineage().serial == serial);
     let cluster = primary.map(|primary| primary.layout.name.clone()).unwrap_or_default();
@@ -413,8 +415,8 @@ pub(super) fn entry_from_archive(archive: &Image, bytes: u64) -> BackupInfo {
 }
 
 /// Describes what an archive contains in addition to `primary`, the cluster under which the backup is listed.
-fn describe_parts(archive: &Image, primary: &str) -> BackupParts {
-    let Image { clusters, installation, .. } = archive;
+fn describe_parts(archive: &Archive, primary: &str) -> BackupParts {
+    let Archive { clusters, installation, .. } = archive;
     let other_clusters = clusters.iter().filter(|cluster| cluster.layout.name != primary);
     let has_data = other_clusters.clone().any(|cluster| cluster.summary.objects > 0)
         || installation.apis.iter().any(ApiRecords::has_data);

@@ -126,6 +126,14 @@ pub enum BackupError {
 )]
 pub struct OutdatedKeysError;
 
+/// A [`RecordSource`](super::RecordSource) can't read an API's records.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+pub struct ExportError {
+    /// Why the API's store is unavailable or unreadable, for the daemon's log.
+    pub reason: String,
+}
+
 /// The reasons why [`Backups::open`](super::Backups::open) can fail.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {

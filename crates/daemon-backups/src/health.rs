@@ -43,7 +43,7 @@ impl Backups {
     ///
     /// Fails if an archive can't be downloaded from the bucket. A corrupt archive isn't an error here, and is
     /// reported by [`Self::damaged`].
-    pub fn check_images(&self) -> Result<(), BackupError> {
+    pub fn check_archives(&self) -> Result<(), BackupError> {
         let started = Instant::now();
         let archives = self.catalog.archives();
         let backups = self.list(None);
@@ -182,7 +182,8 @@ impl Backups {
 
     /// Returns whether the oldest local archive was created under root keys that the daemon doesn't have.
     pub fn needs_other_keys(&self) -> bool {
-        let Some(mut oldest) = self.catalog.list().iter().find_map(|info| self.image_here(&info.id)) else {
+        let oldest = self.catalog.list().iter().find_map(|info| self.open_local_archive(&info.id));
+        let Some(mut oldest) = oldest else {
             return false;
         };
         matches!(self.authenticate(&mut oldest), Err(BackupError::Archive(ClusterError::OtherBackupKeys)))

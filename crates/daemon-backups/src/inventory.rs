@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use strongroom_cluster::{Image, RestoreOptions};
+use strongroom_cluster::{Archive, RestoreOptions};
 use strongroom_daemon_control::{BackupInfo, BackupReason, Part};
 use strongroom_daemon_home::{AwsApi, Inventory, ListedCluster, ListedFile};
 use strongroom_formats::v2::Installation;
@@ -40,7 +40,7 @@ impl Backups {
                 self.inventory.change(|inventory| inventory.has_lost_backups = true);
             }
         }
-        self.note_newest_backup();
+        self.record_newest_backup();
     }
 
     /// Adds the parts and the revisions in backups that are newer than the inventory.
@@ -61,7 +61,7 @@ impl Backups {
         for info in newer_backups.iter().filter(|info| info.is_ready_original()) {
             // Read only local archives, because a download would delay the daemon's start.
             if newest_ids.contains(&info.id)
-                && self.image_here(&info.id).is_some()
+                && self.open_local_archive(&info.id).is_some()
                 && let Ok(archive) = self.read(&info.id)
             {
                 self.record_revisions(&archive);
@@ -71,7 +71,7 @@ impl Backups {
 
     /// Raises the inventory's revisions to those in an archive, which the stores are known to have
     /// acknowledged.
-    pub(super) fn record_revisions(&self, archive: &Image) {
+    pub(super) fn record_revisions(&self, archive: &Archive) {
         self.inventory.change(|inventory| {
             for cluster in &archive.clusters {
                 if let Some(listed) = inventory.clusters.get_mut(&cluster.layout.name)
@@ -98,7 +98,7 @@ impl Backups {
 
     /// Records the ID of the newest backup in the inventory, ignoring copies and backups that are scheduled
     /// for deletion.
-    pub fn note_newest_backup(&self) {
+    pub fn record_newest_backup(&self) {
         self.inventory.change(|inventory| {
             let newest = self.catalog.list().into_iter().rfind(|info| info.is_ready_original());
             inventory.newest_backup = Some(newest.map(|info| info.id.clone()).unwrap_or_default());
@@ -125,7 +125,7 @@ impl Backups {
     /// Reads the inventory in a backup's archive. Returns `None` if the archive isn't local, can't be read,
     /// or is too old to contain an inventory.
     fn archived_inventory(&self, info: &BackupInfo) -> Option<Inventory> {
-        if is_before_format_5(info) || self.image_here(&info.id).is_none() {
+        if is_before_format_5(info) || self.open_local_archive(&info.id).is_none() {
             return None;
         }
 
@@ -143,7 +143,7 @@ impl Backups {
 }
 
 /// Returns the parts that an archive doesn't contain, although its installation should have had them.
-pub fn lacking_parts(installation: &Installation) -> Inventory {
+pub fn missing_parts(installation: &Installation) -> Inventory {
     let listed =
         installation.file(Inventory::FILE).and_then(|file| Inventory::parse(file)).unwrap_or_default();
 

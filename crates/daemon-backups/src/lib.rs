@@ -52,9 +52,9 @@ pub use archive_file::ArchiveFile;
 pub use archive_store::{OtherMachines, check_file};
 pub use bucket::{BucketConfig, BucketError};
 pub use creation::{ApiExport, RecordSource};
-pub use error::{BackupError, OpenError, OutdatedKeysError};
-pub use inventory::lacking_parts;
-pub use opened_archive::{OpenedImage, open_file, verify_file, wiping_stack};
+pub use error::{BackupError, ExportError, OpenError, OutdatedKeysError};
+pub use inventory::missing_parts;
+pub use opened_archive::{OpenedArchive, open_file, verify_file, wiping_stack};
 pub use policy::{BackupPolicy, RetentionError};
 
 /// The backups of a home directory. All times in its methods are in seconds since 1970.
@@ -112,7 +112,7 @@ impl Backups {
     }
 
     /// Records that a cluster was deleted, so that its last backup can expire like any other backup.
-    pub fn note_deletion(&self, cluster: &str, serial: Option<&str>) {
+    pub fn record_deletion(&self, cluster: &str, serial: Option<&str>) {
         let last_backup = self
             .list(Some(cluster))
             .into_iter()
@@ -132,9 +132,9 @@ impl Backups {
     }
 
     /// Empties the catalog. The caller must have moved the files of all backups away.
-    pub fn forget_all(&self) {
+    pub fn clear(&self) {
         self.catalog.clear();
-        self.note_newest_backup();
+        self.record_newest_backup();
     }
 
     /// Starts sharing the backups with other machines. `store` contains the shared list.
@@ -149,7 +149,7 @@ impl Backups {
     }
 
     /// Opens a backup's archive only if it's in the home directory. Doesn't verify the archive.
-    pub fn image_here(&self, id: &str) -> Option<ArchiveFile> {
+    pub fn open_local_archive(&self, id: &str) -> Option<ArchiveFile> {
         self.catalog.archives().open_local(id)
     }
 
@@ -230,7 +230,7 @@ impl Backups {
 
     /// Exempts the backups of these clusters from the retention policy, because the CloudHSM API expires them
     /// by its own rules. [`Self::sweep`] still deletes their backups once a deletion is scheduled.
-    pub fn leave(&self, clusters: &[String]) {
+    pub fn delegate_retention(&self, clusters: &[String]) {
         self.delegated_clusters.lock().extend(clusters.iter().cloned());
     }
 
@@ -264,7 +264,7 @@ impl Backups {
     }
 
     /// Returns the reason to back up the cluster, or `None` if the schedule requires no backup at `now`.
-    pub fn due(&self, cluster: &Cluster, now: u64) -> Option<BackupReason> {
+    pub fn reason_to_back_up(&self, cluster: &Cluster, now: u64) -> Option<BackupReason> {
         let info = cluster.info();
         let mut backups = self.list(None);
 
@@ -287,7 +287,7 @@ impl Backups {
 
     /// Moves local archives to the bucket, oldest first, and updates the cached copies. Stops at the first
     /// error, so the remaining archives stay in the home directory.
-    pub fn move_out(&self) -> Result<(), BackupError> {
+    pub fn move_to_bucket(&self) -> Result<(), BackupError> {
         let archives = self.catalog.archives();
         if !archives.has_bucket() {
             return Ok(());
@@ -341,7 +341,7 @@ impl Backups {
 
     fn purge(&self, info: &BackupInfo) -> Result<(), BackupError> {
         // If the inventory still named this backup as the newest, the next start would report it as lost.
-        self.note_newest_backup();
+        self.record_newest_backup();
 
         let is_purged = self
             .catalog

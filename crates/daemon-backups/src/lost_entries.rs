@@ -34,8 +34,8 @@ impl Backups {
             return None;
         }
 
-        let opened = opened_archive::open(self.image_here(id)?, Some(&self.keys()), None).ok()?;
-        let derived = entry_from_archive(&opened.image, opened.bytes);
+        let opened = opened_archive::open(self.open_local_archive(id)?, Some(&self.keys()), None).ok()?;
+        let derived = entry_from_archive(&opened.archive, opened.bytes);
 
         // The header of a copy has the ID of the original backup.
         let source = if derived.id == id { None } else { Some(derived.id.clone()) };

@@ -4,7 +4,7 @@ use std::io::{Read, Seek};
 use std::path::Path;
 use std::sync::Arc;
 
-use strongroom_cluster::{BackupRoots, ClusterError, Image, SealedImage};
+use strongroom_cluster::{Archive, BackupRoots, ClusterError, SealedArchive};
 use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_control::{BackupSource, VerifiedBackup};
 use strongroom_daemon_home::{KeyRing, RootKeys};
@@ -15,9 +15,9 @@ use super::{ArchiveFile, BackupError, Backups};
 const WIPED_STACK_SIZE: usize = 128 * 1024;
 
 /// An archive that was decrypted and verified completely.
-pub struct OpenedImage {
+pub struct OpenedArchive {
     /// The archive's content.
-    pub image: Image,
+    pub archive: Archive,
     /// The key ring that the installation had when it created the archive.
     pub keys: KeyRing,
     /// The size of the archive's file, in bytes.
@@ -26,11 +26,11 @@ pub struct OpenedImage {
 
 /// Verifies the archive at `path` with `keys`, and summarizes its content. This needs no daemon.
 pub fn verify_file(path: &Path, keys: &KeyRing) -> Result<VerifiedBackup, BackupError> {
-    Ok(summarize(open_file(path, keys)?.image))
+    Ok(summarize(open_file(path, keys)?.archive))
 }
 
 /// Reads and verifies the archive at `path` with `keys`. This needs no daemon.
-pub fn open_file(path: &Path, keys: &KeyRing) -> Result<OpenedImage, BackupError> {
+pub fn open_file(path: &Path, keys: &KeyRing) -> Result<OpenedArchive, BackupError> {
     // Passing the current pair as the user's keys makes the error explain which key doesn't match.
     open(ArchiveFile::open(path)?, Some(keys), keys.pairs().next())
 }
@@ -41,7 +41,7 @@ impl Backups {
         &self,
         source: &BackupSource,
         user_keys: Option<&Arc<RootKeys>>,
-    ) -> Result<OpenedImage, BackupError> {
+    ) -> Result<OpenedArchive, BackupError> {
         // Only a listed backup that is opened with the daemon's own keys counts as a health check.
         if let BackupSource::Id(id) = source
             && user_keys.is_none()
@@ -53,14 +53,14 @@ impl Backups {
     }
 
     /// Reads and verifies the archive of a listed backup.
-    pub fn read(&self, id: &str) -> Result<Image, BackupError> {
-        Ok(self.read_with(&BackupSource::Id(id.to_owned()), None)?.image)
+    pub fn read(&self, id: &str) -> Result<Archive, BackupError> {
+        Ok(self.read_with(&BackupSource::Id(id.to_owned()), None)?.archive)
     }
 
     /// Returns the key ring in the newest local archive that the daemon's keys can open, ignoring copies.
     pub fn newest_key_ring(&self) -> Option<KeyRing> {
         self.originals().iter().rev().find_map(|info| {
-            let file = self.image_here(&info.id)?;
+            let file = self.open_local_archive(&info.id)?;
             let opened = open(file, Some(&self.keys()), None).ok()?;
             Some(opened.keys)
         })
@@ -77,7 +77,7 @@ impl Backups {
             Some(_) => open(self.open_source(source)?, None, user_keys)?,
             None => self.read_with(source, None)?,
         };
-        Ok(summarize(opened.image))
+        Ok(summarize(opened.archive))
     }
 
     /// Opens and authenticates the archive of a listed backup, and records the outcome as a health check.
@@ -90,7 +90,7 @@ impl Backups {
 
     /// Authenticates every byte of an archive with the daemon's key ring, without decoding the content.
     pub(super) fn authenticate(&self, file: &mut ArchiveFile) -> Result<(), BackupError> {
-        let sealed = SealedImage::parse(file)?;
+        let sealed = SealedArchive::parse(file)?;
         let keys = self.keys();
 
         let Some(roots) = keys.pairs().map(|pair| backup_roots(pair)).find(|roots| sealed.is_under(roots))
@@ -142,9 +142,9 @@ pub(super) fn open(
     file: ArchiveFile,
     ring: Option<&KeyRing>,
     user_keys: Option<&Arc<RootKeys>>,
-) -> Result<OpenedImage, BackupError> {
+) -> Result<OpenedArchive, BackupError> {
     let bytes = file.len().unwrap_or_default();
-    let sealed = SealedImage::parse(file)?;
+    let sealed = SealedArchive::parse(file)?;
 
     let mut candidates = ring.into_iter().flat_map(KeyRing::pairs).chain(user_keys);
     let Some(pair) = candidates.find(|pair| sealed.is_under(&backup_roots(pair))) else {
@@ -156,11 +156,11 @@ pub(super) fn open(
 
     let archive = wiping_stack(|| sealed.open(&backup_roots(pair)))?;
     let keys = KeyRing::new(Arc::clone(pair), &archive.installation.key_ring);
-    Ok(OpenedImage { image: archive, keys, bytes })
+    Ok(OpenedArchive { archive, keys, bytes })
 }
 
 /// Returns the error for an archive that no pair in `ring` opens.
-fn unknown_keys_error(archive: &SealedImage<impl Read + Seek>, ring: Option<&KeyRing>) -> BackupError {
+fn unknown_keys_error(archive: &SealedArchive<impl Read + Seek>, ring: Option<&KeyRing>) -> BackupError {
     // If the header has the IDs of both keys of a pair, and the pair still doesn't fit, the header was
     // modified.
     let mut pairs = ring.into_iter().flat_map(KeyRing::pairs);
@@ -171,7 +171,7 @@ fn unknown_keys_error(archive: &SealedImage<impl Read + Seek>, ring: Option<&Key
 }
 
 /// Returns an error that explains why `keys` don't open an archive.
-fn wrong_keys_error(archive: &SealedImage<impl Read + Seek>, keys: &RootKeys) -> BackupError {
+fn wrong_keys_error(archive: &SealedArchive<impl Read + Seek>, keys: &RootKeys) -> BackupError {
     if archive.is_under(&derive_backup_roots(&keys.maker, &keys.root)) {
         return BackupError::WrongKeys("root.key and maker.key are swapped");
     }
@@ -191,8 +191,8 @@ fn wrong_keys_error(archive: &SealedImage<impl Read + Seek>, keys: &RootKeys) ->
     }
 }
 
-fn summarize(archive: Image) -> VerifiedBackup {
-    let Image { header, clusters, installation, .. } = archive;
+fn summarize(archive: Archive) -> VerifiedBackup {
+    let Archive { header, clusters, installation, .. } = archive;
     let primary = clusters.iter().find(|cluster| cluster.lineage().serial == header.serial);
     let primary_summary = primary.map(|cluster| cluster.summary).unwrap_or_default();
 

@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use strongroom_daemon_home::{Home, HomeError, check_socket_path};
 use strongroom_model::limits;
-use strongroom_os::socket::{CONNECT_LIMIT, is_absent};
+use strongroom_os::socket::{CONNECT_TIMEOUT, is_absent};
 use strongroom_text::CommandTarget;
 use strongroom_wire::{Frames, Stream, decode};
 
@@ -183,7 +183,7 @@ fn exchange<'a>(
 /// Connects to the control socket. Returns `None` if no daemon is listening there.
 fn connect(home: &Home) -> io::Result<Option<Stream>> {
     if !strongroom_os::is_portable() {
-        return try_connect(home, CONNECT_LIMIT);
+        return try_connect(home, CONNECT_TIMEOUT);
     }
 
     // A port file outlives a daemon that was killed, and an unrelated program that never responds may have
@@ -192,7 +192,7 @@ fn connect(home: &Home) -> io::Result<Option<Stream>> {
     match try_connect(home, SILENT_PORT_TIMEOUT) {
         Err(error) if error.kind() == io::ErrorKind::TimedOut => {
             if home.is_taken() {
-                try_connect(home, CONNECT_LIMIT)
+                try_connect(home, CONNECT_TIMEOUT)
             } else {
                 Ok(None)
             }

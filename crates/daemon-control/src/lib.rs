@@ -39,13 +39,13 @@ pub use message::{
     AuditHead, ClusterCertificates, ControlRequest, ControlResponse, CreateCluster, Fault, Officers,
     PasswordCheck, RENEWAL_PERIOD, Renewal, RequestError, ResetPassword,
 };
-pub use problem::{About, ClusterTroubles, Severity, Trouble};
+pub use problem::{About, ClusterProblems, Problem, Severity};
 pub use remote::{FAULT_PORT, FaultConnection, FaultRequest};
 pub use response::FromResponse;
 pub use restore::{ClusterSelection, PlanSummary, PlannedCluster, RestoreRequest, Restored, Selection};
 pub use seed::{SeedKms, SeededKms};
 pub use server::{ControlServer, Handler};
 pub use status::{
-    ClusterStatus, NodeState, NodeStatus, Slot, Slots, Status, UnservedCluster, ambiguous_label,
+    ClusterStatus, NodeState, NodeStatus, Slot, Slots, Status, UnavailableCluster, ambiguous_label,
 };
 pub use unfired::{UnfiredFault, UnfiredFaults};

@@ -14,7 +14,7 @@ use super::fault_plan::{
     CallOrigin, FailedCall, FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls,
 };
 use super::machines::{Invited, StoreSettings};
-use super::problem::{ClusterTroubles, Trouble};
+use super::problem::{ClusterProblems, Problem};
 use super::restore::Restored;
 use super::seed::{SeedKms, SeededKms};
 use super::status::{ClusterStatus, Slots, Status};
@@ -431,7 +431,7 @@ pub enum ControlResponse {
     /// The plan and the result of a restore.
     Restored(Box<Restored>),
     /// The inconsistencies between the parts of the installation.
-    Disagreements(Vec<Trouble>),
+    Disagreements(Vec<Problem>),
     /// The result of replacing the root keys.
     RotatedKeys(RotatedKeys),
     /// The key that verifies audit logs.
@@ -458,7 +458,7 @@ pub enum ControlResponse {
     /// A list of a cluster's token objects, sorted by handle unless the request specifies another order.
     Objects(Vec<ObjectSummary>),
     /// The problems of each cluster, starting with the cluster whose problem is the most severe.
-    Troubles(Vec<ClusterTroubles>),
+    Troubles(Vec<ClusterProblems>),
     /// Whether the daemon hashes passwords at the lowest cost.
     FastPasswordHashes(bool),
     /// The quarantine directory to which the files of a deleted cluster were moved.

@@ -7,18 +7,18 @@ use strongroom_text::CommandTarget;
 
 /// The current problems of one cluster, or of the daemon itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ClusterTroubles {
+pub struct ClusterProblems {
     /// The cluster's name, or [`Self::DAEMON`] for the daemon's own problems.
     pub name: String,
     /// The problems, most severe first.
-    pub troubles: Vec<Trouble>,
+    pub troubles: Vec<Problem>,
 }
 
 /// A problem that needs the operator's attention.
 ///
 /// The messages have no final period. They may contain labels and other strings that users have chosen.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Trouble {
+pub struct Problem {
     /// Whether the problem keeps something from working.
     pub severity: Severity,
     /// The message that describes the problem.
@@ -67,7 +67,7 @@ pub enum About {
     AwsCalls,
 }
 
-impl ClusterTroubles {
+impl ClusterProblems {
     /// The name under which the daemon's own problems are listed. It isn't a valid name for a cluster.
     pub const DAEMON: &str = "(daemon)";
 
@@ -89,7 +89,7 @@ impl ClusterTroubles {
     }
 }
 
-impl Trouble {
+impl Problem {
     /// The `text` of the problem that the daemon reports while it can't reach etcd. That problem disconnects
     /// all of the daemon's nodes.
     pub const ETCD_UNREACHABLE: &str = "The daemon can't reach etcd";

@@ -7,9 +7,9 @@ use strongroom_model::{Blob, NodeId};
 use strongroom_wire::QuorumSettings;
 
 use super::{
-    AuditHead, BackupInfo, CallOrigin, ClusterCertificates, ClusterStatus, ClusterTroubles, ControlResponse,
-    FailedCall, FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, PasswordCheck, RecordedCalls,
-    Restored, RotatedKeys, SeededKms, Slots, Status, Trouble, UnfiredFaults, VerifiedBackup,
+    AuditHead, BackupInfo, CallOrigin, ClusterCertificates, ClusterProblems, ClusterStatus, ControlResponse,
+    FailedCall, FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, PasswordCheck, Problem,
+    RecordedCalls, Restored, RotatedKeys, SeededKms, Slots, Status, UnfiredFaults, VerifiedBackup,
 };
 
 /// A type that is the content of some variants of [`ControlResponse`].
@@ -38,7 +38,7 @@ from_response! {
     BackupInfo: Backup(backup) => *backup,
     Vec<BackupInfo>: Backups(backups) => backups,
     Restored: Restored(restored) => *restored,
-    Vec<Trouble>: Disagreements(problems) => problems,
+    Vec<Problem>: Disagreements(problems) => problems,
     RotatedKeys: RotatedKeys(rotated) => rotated,
     Blob: AuditKey(key) => key,
     VerifiedBackup: Verified(verified) => verified,
@@ -60,7 +60,7 @@ from_response! {
     PasswordCheck: PasswordCheck(result) => result,
     QuorumSettings: QuorumSettings(settings) => settings,
     Vec<ObjectSummary>: Objects(objects) => objects,
-    Vec<ClusterTroubles>: Troubles(problems) => problems,
+    Vec<ClusterProblems>: Troubles(problems) => problems,
     bool: FastPasswordHashes(flag) | HasPasswordReset(flag) | ServesHttps(flag) | IsUsed(flag) => flag,
 }
 

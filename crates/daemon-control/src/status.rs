@@ -24,12 +24,12 @@ pub struct Status {
     /// The address of etcd, if the daemon stores new clusters there.
     pub etcd: Option<String>,
     /// The clusters that the daemon can't serve, sorted by name.
-    pub unserved: Vec<UnservedCluster>,
+    pub unserved: Vec<UnavailableCluster>,
 }
 
 /// A cluster that the daemon can't serve, for example because its store is corrupt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UnservedCluster {
+pub struct UnavailableCluster {
     /// The cluster's name.
     pub name: String,
     /// The error that keeps the cluster from being served, with a hint on what to do.

@@ -64,7 +64,7 @@ impl ClientFile {
         };
         document.insert(CLUSTER_KEY, tables.into());
 
-        let (encoding, byte_order_mark_len) = Encoding::of(content);
+        let (encoding, byte_order_mark_len) = Encoding::detect(content);
         Ok(Self {
             original: document.to_string(),
             document,
@@ -171,7 +171,7 @@ impl ClientFile {
     }
 
     /// Returns the directory of each of a cluster's sockets, without resolving relative paths.
-    pub fn socket_folders(&self, slot: usize) -> Vec<PathBuf> {
+    pub fn socket_directories(&self, slot: usize) -> Vec<PathBuf> {
         socket_paths(&self.settings(slot)).filter_map(Path::parent).map(Path::to_owned).collect()
     }
 

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use strongroom_os::files::{User, command_to_restrict, command_to_take, describe_mode};
+use strongroom_os::files::{User, command_to_restrict, command_to_take_ownership, describe_mode};
 use strongroom_os::terminal::quoted_path;
 use strongroom_text::CommandTarget;
 
@@ -38,7 +38,7 @@ pub enum HomeError {
     /// that.
     #[error("other users can read or write {}, which protects keys ({}): run `{}` as root. For a Kubernetes Secret, \
         set `defaultMode: 0440` in its volume, and `fsGroup` in the pod",
-        path.display(), describe_mode(*mode), command_to_take(&[path]))]
+        path.display(), describe_mode(*mode), command_to_take_ownership(&[path]))]
     ExposedByRoot {
         /// The path of the file.
         path: PathBuf,

@@ -27,7 +27,7 @@ impl Home {
     /// # Errors
     ///
     /// [`HomeError::Busy`] if another daemon holds the lock.
-    pub fn take(&self) -> Result<File, HomeError> {
+    pub fn acquire_lock(&self) -> Result<File, HomeError> {
         let path = self.lock();
         let mut file = files::create_readable(&path, PRIVATE, IfExists::Keep)
             .map_err(|error| HomeError::io("open", &path, error))?;
@@ -48,7 +48,7 @@ impl Home {
 
     /// Returns whether this path still leads to the home directory that `locked` has locked. After that
     /// directory is deleted, another daemon can create a new one at the same path.
-    pub fn is_still(&self, locked: &File) -> bool {
+    pub fn is_same_as_locked(&self, locked: &File) -> bool {
         match (files::status(&self.lock()), files::status_of(locked)) {
             (Ok(on_disk), Ok(held)) => on_disk.identity == held.identity,
             (Err(error), _) if error.kind() == ErrorKind::NotFound => self.path().exists(),
@@ -80,12 +80,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::new(dir.path());
         assert_eq!(home.holder(), None);
-        let held = home.take().unwrap();
-        assert!(matches!(home.take(), Err(HomeError::Busy { pid, .. }) if pid == Some(std::process::id())));
+        let held = home.acquire_lock().unwrap();
+        assert!(
+            matches!(home.acquire_lock(), Err(HomeError::Busy { pid, .. }) if pid == Some(std::process::id()))
+        );
         assert_eq!(home.holder(), Some(std::process::id()));
         drop(held);
         assert_eq!(home.holder(), None);
-        home.take().unwrap();
+        home.acquire_lock().unwrap();
     }
 
     #[test]
@@ -93,12 +95,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::new(dir.path().join("home"));
         home.prepare().unwrap();
-        let held = home.take().unwrap();
-        assert!(home.is_still(&held));
+        let held = home.acquire_lock().unwrap();
+        assert!(home.is_same_as_locked(&held));
         std::fs::remove_dir_all(home.path()).unwrap();
-        assert!(!home.is_still(&held));
+        assert!(!home.is_same_as_locked(&held));
         home.prepare().unwrap();
-        let second = home.take().unwrap();
-        assert!(!home.is_still(&held) && home.is_still(&second));
+        let second = home.acquire_lock().unwrap();
+        assert!(!home.is_same_as_locked(&held) && home.is_same_as_locked(&second));
     }
 }

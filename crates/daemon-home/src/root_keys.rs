@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::Blob;
-use strongroom_os::files::{User, access, command_to_restrict, command_to_take, describe_mode};
+use strongroom_os::files::{User, access, command_to_restrict, command_to_take_ownership, describe_mode};
 
 use crate::volume::is_mounted_secret;
 use crate::{Home, HomeError, files};
@@ -107,11 +107,11 @@ pub enum OtherKeysError {
     #[error(
         "root.key or maker.key has changed since the daemon started: restart the daemon, which then uses the new keys. The former \
          ones are in {}",
-        former.display()
+        previous.display()
     )]
     NeedsRestart {
         /// The directory with the previous keys.
-        former: PathBuf,
+        previous: PathBuf,
     },
 }
 
@@ -231,7 +231,7 @@ fn check_access(home: &Home, path: &Path) -> Result<(), KeyFileError> {
     }
 
     if !access.owner.is_current() {
-        let command = command_to_take(&existing_key_files(home));
+        let command = command_to_take_ownership(&existing_key_files(home));
         return Err(KeyFileError::OtherOwner { owner: access.owner, own: User::current(), command });
     }
     if !access.is_private() {

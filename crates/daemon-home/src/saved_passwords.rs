@@ -125,7 +125,7 @@ impl SavedPasswords {
     }
 
     /// Returns the secrets of a cluster, if any are saved.
-    pub fn of(&self, cluster: &str) -> Option<&ClusterSecrets> {
+    pub fn get(&self, cluster: &str) -> Option<&ClusterSecrets> {
         self.0.get(cluster)
     }
 
@@ -169,7 +169,7 @@ impl SavedPasswords {
     }
 
     /// Saves a user's password, replacing any previous password of that user.
-    pub fn note(&mut self, cluster: &str, role: Role, user: UserSecret) {
+    pub fn save_password(&mut self, cluster: &str, role: Role, user: UserSecret) {
         if let Some(saved) = self.user_mut(cluster, role, &user.username) {
             *saved = user;
             return;
@@ -191,7 +191,7 @@ impl SavedPasswords {
 
     /// Removes a password that turned out to be wrong. If its user is the default crypto user, that user
     /// remains the default.
-    pub fn forget_password(&mut self, cluster: &str, role: Role, name: &UserName) {
+    pub fn discard_wrong_password(&mut self, cluster: &str, role: Role, name: &UserName) {
         let is_first = role == Role::CryptoUser && self.first(cluster, role).as_ref() == Some(name);
         self.remove_password(cluster, role, name);
 
@@ -201,7 +201,7 @@ impl SavedPasswords {
     }
 
     /// Removes the password and the approval key of a deleted user.
-    pub fn forget_user(&mut self, cluster: &str, role: Role, name: &UserName) {
+    pub fn remove_user(&mut self, cluster: &str, role: Role, name: &UserName) {
         self.remove_password(cluster, role, name);
         self.set_approval_key(cluster, name, None);
     }

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use strongroom_os::files::{Access, PRIVATE_FOLDER, access, create_folder, is_writable, set_mode};
+use strongroom_os::files::{Access, PRIVATE_DIRECTORY, access, create_directory, is_writable, set_mode};
 
 use crate::volume::LOST_AND_FOUND;
 use crate::{Home, HomeError};
@@ -39,8 +39,8 @@ impl Home {
         self.skip_flushes_if_temporary();
 
         let subdirectories = [
-            (self.clusters(), PRIVATE_FOLDER),
-            (self.backups(), PRIVATE_FOLDER),
+            (self.clusters(), PRIVATE_DIRECTORY),
+            (self.backups(), PRIVATE_DIRECTORY),
             (self.authorities(), HOME_MODE),
             (self.sockets(), HOME_MODE),
         ];
@@ -126,7 +126,7 @@ pub fn check_private(path: &Path, forbidden: u32, advised_mode: u32) -> Result<(
 
 /// Creates a directory with `mode`. An existing directory keeps its mode, which its owner may have chosen.
 pub fn make_directory(path: &Path, mode: u32) -> Result<(), HomeError> {
-    match create_folder(path, mode) {
+    match create_directory(path, mode) {
         // The umask may have cleared bits of `mode` during the creation.
         Ok(()) => set_mode(path, mode).map_err(|error| HomeError::io("set the mode of", path, error)),
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),

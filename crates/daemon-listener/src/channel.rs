@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use strongroom_tls::Session;
-use strongroom_wire::{GOODBYE, LONG, Request, Stream, Transport, fill_last_data};
+use strongroom_wire::{GOODBYE, MIN_LONG_DATA_LEN, Request, Stream, Transport, fill_last_data};
 
 use crate::shared_memory::PooledChannel;
 
@@ -166,7 +166,7 @@ impl<'a> Channel<'a> {
 
         if let Some(data) = request.last_data()
             && is_authenticated
-            && data.len() >= LONG
+            && data.len() >= MIN_LONG_DATA_LEN
         {
             memory_channel.grow_data_area(data.len());
         }
@@ -175,7 +175,9 @@ impl<'a> Channel<'a> {
 
     /// Returns whether the next reply can pass a payload of `len` bytes through the data area.
     pub(crate) fn fits_data_area(&self, len: usize) -> bool {
-        self.memory_channel.get().is_some_and(|memory_channel| len <= memory_channel.borrow().data_room())
+        self.memory_channel
+            .get()
+            .is_some_and(|memory_channel| len <= memory_channel.borrow().max_payload_len())
     }
 
     /// Sends a frame, and passes `data` through the data area. The caller must have checked the length of

@@ -30,7 +30,7 @@ pub struct Incident {
     /// The address or the process from which the latest failure came.
     pub peer: String,
     /// The user whose login failed, or the reason why the connection was rejected.
-    pub what: String,
+    pub detail: String,
     /// The number of failures in the group.
     pub count: u64,
     /// The time of the latest failure.
@@ -72,12 +72,12 @@ impl Clients {
 
     /// Returns the latest connections that were rejected because of their protocol version, a certificate or
     /// a limit, newest first.
-    pub fn refusals(&self) -> Vec<Incident> {
+    pub fn rejections(&self) -> Vec<Incident> {
         self.rejections.lock().list()
     }
 
     /// Returns the number of rejected connections since the cluster started.
-    pub fn refusal_count(&self) -> u64 {
+    pub fn rejection_count(&self) -> u64 {
         self.rejections.lock().total
     }
 
@@ -150,11 +150,11 @@ fn record_incident(log: &Mutex<IncidentLog>, peer: &Peer, detail: &str) {
     let peer = peer.to_string();
 
     let IncidentLog { recent, total } = &mut *log.lock();
-    let index = recent.iter().position(|(known, incident)| *known == source && incident.what == detail);
+    let index = recent.iter().position(|(known, incident)| *known == source && incident.detail == detail);
     let previous_count =
         index.and_then(|index| recent.remove(index)).map_or(0, |(_, incident)| incident.count);
 
-    let incident = Incident { peer, what: detail, count: previous_count + 1, last: Instant::now() };
+    let incident = Incident { peer, detail, count: previous_count + 1, last: Instant::now() };
     recent.push_front((source, incident));
     recent.truncate(MAX_INCIDENTS);
     *total += 1;
@@ -171,10 +171,10 @@ mod tests {
             clients.record_rejection(&Peer::Tcp(([127, 0, 0, number], 1).into()), &"x".repeat(1000));
             clients.record_rejection(&Peer::Tcp(([127, 0, 0, 1], number.into()).into()), "old");
         }
-        let refusals = clients.refusals();
-        assert_eq!((refusals.len(), clients.refusal_count()), (MAX_INCIDENTS, 200));
-        assert_eq!((refusals[0].peer.as_str(), refusals[0].count), ("127.0.0.1:101", 100));
-        assert_eq!(refusals[1].what.len(), MAX_DETAIL_CHARS);
+        let rejections = clients.rejections();
+        assert_eq!((rejections.len(), clients.rejection_count()), (MAX_INCIDENTS, 200));
+        assert_eq!((rejections[0].peer.as_str(), rejections[0].count), ("127.0.0.1:101", 100));
+        assert_eq!(rejections[1].detail.len(), MAX_DETAIL_CHARS);
     }
 
     #[test]

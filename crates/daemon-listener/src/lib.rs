@@ -48,7 +48,7 @@ pub use clients::{Clients, Incident};
 pub use connections::Connections;
 pub use faults::interceptor::{ClusterInterceptor, Interceptor, TokenPresence};
 pub use faults::node::{InjectedFaults, MAX_DELAY_MS};
-pub use faults::plan::{CONSOLE_PLAN, RunningPlan};
+pub use faults::plan::{CONSOLE_PLAN, ImpossibleEvent, RunningPlan};
 pub use shared_state::SharedState;
 pub use tls::{AcceptError, TlsPolicy};
 pub use token_policy::TokenPolicy;
@@ -119,7 +119,7 @@ impl Listener {
 
     /// Starts listening for TLS clients. Does nothing if the node already does so, or has stopped.
     pub fn start_tls(&mut self, address: SocketAddrV4, tls_policy: &Arc<TlsPolicy>) -> Result<(), HomeError> {
-        if self.lacks_tls() {
+        if self.is_local_only() {
             let listening = tls::listen(address, &self.context, tls_policy)
                 .map_err(|error| HomeError::io("listen on", Path::new(&address.to_string()), error))?;
             self.tls = Some(listening);
@@ -128,7 +128,7 @@ impl Listener {
     }
 
     /// Returns whether the node listens at its local socket, but not for TLS clients.
-    pub const fn lacks_tls(&self) -> bool {
+    pub const fn is_local_only(&self) -> bool {
         self.tls.is_none() && self.local.is_some()
     }
 

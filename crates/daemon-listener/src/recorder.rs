@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use strongroom_daemon_home::{Home, HomeError};
+use strongroom_model::Function;
 use strongroom_os::shared_memory::SharedWords;
 use strongroom_wire::{
     ACCEPTS_REFUSALS, CallLine, CallRecord, FLAGS_WORD, FUNCTION_WORDS, HAS_PLAN, IS_RECORDED,
@@ -88,10 +89,13 @@ impl Recorder {
 
         // The result is `None` if any plan must see the calls of all functions.
         let functions: Option<Vec<_>> =
-            plans.iter().map(|plan| plan.judge.plan().watched_functions()).collect();
+            plans.iter().map(|plan| plan.evaluator.plan().watched_functions()).collect();
         if let Some(functions) = &functions {
             let mut words = [0; FUNCTION_WORDS.end];
-            for (index, mask) in functions.iter().flatten().copied().map(function_bit) {
+            // Plans also name AWS calls, which no module makes.
+            for (index, mask) in
+                functions.iter().flatten().copied().filter_map(Function::named).map(function_bit)
+            {
                 words[index] |= mask;
             }
             for index in FUNCTION_WORDS {
@@ -201,7 +205,7 @@ impl Recorder {
 #[cfg(test)]
 mod tests {
     use strongroom_model::ReturnCode;
-    use strongroom_wire::CallFacts;
+    use strongroom_wire::CallContext;
 
     use super::*;
 
@@ -224,7 +228,7 @@ mod tests {
             cloudhsm: None,
             program: None,
             mechanism: None,
-            facts: CallFacts::default(),
+            context: CallContext::default(),
         };
         recorder.add("a", &record);
         let begun = recorder.follow("a", None, 10);

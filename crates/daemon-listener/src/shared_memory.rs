@@ -186,12 +186,12 @@ mod tests {
         let ((mut one, first), (mut two, second)) = (connect(), connect());
         for (len, room) in [(50_000, 50_000), (10_000, 50_000), (100_001, 50_000), (100_000, 100_000)] {
             one.grow_data_area(len);
-            assert_eq!(first.data_room(), room + DATA_AREA_HEADROOM);
+            assert_eq!(first.max_payload_len(), room + DATA_AREA_HEADROOM);
         }
         two.grow_data_area(10_000);
-        assert_eq!(second.data_room(), 0);
+        assert_eq!(second.max_payload_len(), 0);
         drop(one);
         two.grow_data_area(10_000);
-        assert_eq!(second.data_room(), 10_000 + DATA_AREA_HEADROOM);
+        assert_eq!(second.max_payload_len(), 10_000 + DATA_AREA_HEADROOM);
     }
 }

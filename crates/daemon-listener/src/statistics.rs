@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use strongroom_model::function::Operation;
 use strongroom_model::{Function, ReturnCode};
-use strongroom_monitor::{OTHER_CODE, OperationFigures};
+use strongroom_monitor::{OTHER_CODE, OperationMetrics};
 use strongroom_wire::Work;
 
 /// The upper bounds of the latency histogram's buckets, in microseconds.
@@ -90,7 +90,7 @@ impl Statistics {
     }
 
     /// Returns the statistics of each kind of work that has had a request, keyed by the operation's name.
-    pub fn read(&self) -> BTreeMap<&'static str, OperationFigures> {
+    pub fn read(&self) -> BTreeMap<&'static str, OperationMetrics> {
         OPERATIONS
             .iter()
             .map(|(work, name)| (*name, self.0[*work as usize].snapshot()))
@@ -100,14 +100,14 @@ impl Statistics {
 }
 
 impl Counters {
-    fn snapshot(&self) -> OperationFigures {
+    fn snapshot(&self) -> OperationMetrics {
         let codes = self.errors.lock().clone();
         let buckets = BUCKETS
             .iter()
             .zip(&self.buckets)
             .map(|(bound, count)| (*bound as f64 / 1e6, count.load(Ordering::Relaxed)));
 
-        OperationFigures {
+        OperationMetrics {
             requests: self.requests.load(Ordering::Relaxed),
             errors: codes.values().sum(),
             codes,

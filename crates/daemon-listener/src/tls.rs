@@ -131,7 +131,7 @@ fn handshake(
 
     if let Err(error) = session.handshake(stream, HANDSHAKE_TIMEOUT) {
         // Socket errors don't count as rejections, because a health check that only connects causes them.
-        if let HandshakeError::Refused(reason) | HandshakeError::RefusedByPeer(reason) = &error {
+        if let HandshakeError::Rejected(reason) | HandshakeError::RejectedByPeer(reason) = &error {
             clients.record_rejection(peer, &format!("the client {reason}"));
         }
         stream.linger(LINGER_TIMEOUT);

@@ -26,7 +26,7 @@ impl TokenPolicy {
     }
 
     /// Allows all processes of the user `uid` to connect.
-    pub fn admit(&self, uid: u32) {
+    pub fn authorize(&self, uid: u32) {
         self.authorized_uids.lock().insert(uid);
     }
 

@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::time::{Duration, Instant};
 
-use strongroom_cluster::MAX_IMAGE;
+use strongroom_cluster::MAX_ARCHIVE_SIZE;
 use strongroom_daemon_backups::{BackupError, Backups, OtherMachines};
 use strongroom_daemon_home::KeyRing;
-use strongroom_formats::v2::{ImagePart, ImageRequest};
+use strongroom_formats::v2::{ArchivePart, ArchiveRequest};
 use strongroom_store::SharedStore;
 use strongroom_store::etcd::{DaemonId, EtcdRecord, Operation, Transaction};
 
@@ -30,7 +30,7 @@ impl SharedStores {
     /// machine's own, if this machine doesn't have the archive, or if the request is no longer pending.
     pub fn send_part(&self, backups: &Backups, record: &EtcdRecord) -> Result<bool, MachinesError> {
         let requester = &record.key[self.key(keys::ARCHIVE_REQUESTS, &[]).len()..];
-        let request: ImageRequest = decode(&record.value)?;
+        let request: ArchiveRequest = decode(&record.value)?;
         if requester == self.daemon.0 {
             return Ok(false);
         }
@@ -39,7 +39,7 @@ impl SharedStores {
 
         // The condition ensures that only one machine responds.
         let response = self.transact(Transaction {
-            when: vec![(record.key.clone(), record.changed)],
+            when: vec![(record.key.clone(), record.mod_revision)],
             then: vec![
                 Operation::Delete(record.key.clone()),
                 Operation::Put(self.key(keys::ARCHIVE_PARTS, requester), encode(&part)),
@@ -50,8 +50,8 @@ impl SharedStores {
     }
 
     /// Fetches the part of an archive that starts at the byte `offset`.
-    fn fetch_part(&self, id: &str, offset: u64) -> Result<ImagePart, BackupError> {
-        match self.request_part(&ImageRequest { id: id.to_owned(), from: offset }) {
+    fn fetch_part(&self, id: &str, offset: u64) -> Result<ArchivePart, BackupError> {
+        match self.request_part(&ArchiveRequest { id: id.to_owned(), from: offset }) {
             Ok(Some(part)) => Ok(part),
             Ok(None) => Err(BackupError::MachineUnreachable { id: id.to_owned() }),
             Err(error) => Err(BackupError::OtherMachines(error.into())),
@@ -59,7 +59,7 @@ impl SharedStores {
     }
 
     /// Publishes a request, and waits for the part. Returns `None` if no machine sends that part in time.
-    fn request_part(&self, request: &ImageRequest) -> Result<Option<ImagePart>, MachinesError> {
+    fn request_part(&self, request: &ArchiveRequest) -> Result<Option<ArchivePart>, MachinesError> {
         let request_key = self.key(keys::ARCHIVE_REQUESTS, &self.daemon.0);
         let part_key = self.key(keys::ARCHIVE_PARTS, &self.daemon.0);
         self.execute(vec![
@@ -75,7 +75,7 @@ impl SharedStores {
 
     /// Polls `key` until it has a part. Returns `None` after [`PART_TIMEOUT`], or if no other daemon is
     /// running.
-    fn wait_for_part(&self, key: &[u8]) -> Result<Option<ImagePart>, MachinesError> {
+    fn wait_for_part(&self, key: &[u8]) -> Result<Option<ArchivePart>, MachinesError> {
         let deadline = Instant::now() + PART_TIMEOUT;
         loop {
             if let Some(record) = self.get(key.to_vec())? {
@@ -103,7 +103,7 @@ impl OtherMachines for SharedStores {
             }
 
             // Stop if the transfer makes no progress, or would exceed the maximum size of an archive.
-            if part.content.is_empty() || part.len > MAX_IMAGE as u64 {
+            if part.content.is_empty() || part.len > MAX_ARCHIVE_SIZE as u64 {
                 return Err(BackupError::ChangedWhileCopied { id: id.to_owned() });
             }
         }
@@ -136,12 +136,12 @@ impl OtherMachines for SharedStores {
 }
 
 /// Reads the requested part of a local archive. Returns `None` if the archive is missing or unreadable.
-fn read_part(backups: &Backups, request: ImageRequest) -> Option<ImagePart> {
-    let mut archive = backups.image_here(&request.id)?;
+fn read_part(backups: &Backups, request: ArchiveRequest) -> Option<ArchivePart> {
+    let mut archive = backups.open_local_archive(&request.id)?;
     let len = archive.seek(SeekFrom::End(0)).ok()?;
     archive.seek(SeekFrom::Start(request.from.min(len))).ok()?;
 
     let mut content = Vec::new();
     archive.take(MAX_PART_SIZE).read_to_end(&mut content).ok()?;
-    Some(ImagePart { request, len, content })
+    Some(ArchivePart { request, len, content })
 }

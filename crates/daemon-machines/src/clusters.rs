@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use strongroom_store::etcd::{
-    AcknowledgedFile, EtcdParts, EtcdRevision, EtcdStore, KeyCipher, Memo, Operation, Transaction,
-    TxnResponse,
+    AcknowledgedFile, CheckpointMarker, EtcdParts, EtcdRevision, EtcdStore, KeyCipher, Operation,
+    Transaction, TxnResponse,
 };
 use strongroom_store::{Store, StoreError};
 
@@ -72,8 +72,9 @@ impl SharedStores {
 
         if let Some(record) = response.record(&name_key) {
             let mut opened = self.opened_clusters.lock();
-            if opened.get(name).is_none_or(|creation| creation.revision != record.changed) {
-                opened.insert(name.to_owned(), Creation { revision: record.changed, is_own: is_created });
+            if opened.get(name).is_none_or(|creation| creation.revision != record.mod_revision) {
+                opened
+                    .insert(name.to_owned(), Creation { revision: record.mod_revision, is_own: is_created });
             }
         }
 
@@ -94,7 +95,7 @@ impl SharedStores {
         ])?;
 
         self.cluster_names.lock().retain(|other| other != name);
-        self.forget(name);
+        self.remove_local_state(name);
         Ok(())
     }
 
@@ -107,13 +108,13 @@ impl SharedStores {
             ..Transaction::default()
         })?;
 
-        self.forget(name);
+        self.remove_local_state(name);
         Ok(())
     }
 
     /// Removes this machine's state for a cluster that no longer exists: its commit marker, and the marker of
     /// `strongroom store accept`.
-    pub fn forget(&self, name: &str) {
+    pub fn remove_local_state(&self, name: &str) {
         self.opened_clusters.lock().remove(name);
         if let Err(error) = self.commit_marker(name).write(None) {
             tracing::warn!("{error}");
@@ -131,7 +132,11 @@ impl SharedStores {
         }
 
         if let Some(record) = response.record(&self.name_key(name)) {
-            return Ok(if self.is_replaced(name, record.changed) { Fate::Replaced } else { Fate::Present });
+            return Ok(if self.is_replaced(name, record.mod_revision) {
+                Fate::Replaced
+            } else {
+                Fate::Present
+            });
         }
 
         // `remove` writes an empty deletion record, and `give_up` writes the encrypted serial number.
@@ -159,7 +164,7 @@ impl SharedStores {
     /// Accepts etcd's state of a cluster, even if acknowledged changes or the whole cluster are missing.
     pub fn accept_history(&self, name: &str) -> Result<(), StoreError> {
         if self.read_name_records(name)?.record(&self.name_key(name)).is_none() {
-            self.forget(name);
+            self.remove_local_state(name);
             return Ok(());
         }
         EtcdStore::accept_history(self.cluster_parts(name))
@@ -191,8 +196,9 @@ impl SharedStores {
         let Some(acknowledged) = marker.read()? else { return Ok(()) };
 
         // A name record that is newer than the last acknowledged change belongs to another cluster.
-        let is_gone =
-            response.record(&self.name_key(name)).is_none_or(|record| record.changed > acknowledged.etcd);
+        let is_gone = response
+            .record(&self.name_key(name))
+            .is_none_or(|record| record.mod_revision > acknowledged.etcd);
         if is_gone && self.has_checkpoint(name)? {
             marker.write(None)?;
         }

@@ -49,7 +49,7 @@ impl SharedStores {
     pub fn check_histories(&self) -> Result<(), MachinesError> {
         self.apply_accepted_records()?;
 
-        let mut clusters = BTreeSet::from_iter(self.look()?.clusters);
+        let mut clusters = BTreeSet::from_iter(self.poll()?.clusters);
         clusters.extend(acknowledged_clusters(&self.home));
 
         let mut stopped = StoppedStores::default();

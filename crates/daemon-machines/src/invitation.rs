@@ -119,18 +119,23 @@ impl SharedStores {
 
     /// Responds to a machine's join request. Sends the root keys if the request proves knowledge of an open,
     /// unexpired invitation. In any case, deletes the request.
-    pub fn answer(&self, home: &Home, key_ring: &KeyRing, request: &EtcdRecord) -> Result<(), MachinesError> {
+    pub fn respond_to_join_request(
+        &self,
+        home: &Home,
+        key_ring: &KeyRing,
+        request: &EtcdRecord,
+    ) -> Result<(), MachinesError> {
         let id = &request.key[self.key(keys::JOIN_REQUESTS, &[]).len()..];
 
         // The conditions ensure that only one daemon responds, and that an invitation is used only once.
         let mut transaction = Transaction {
-            when: vec![(request.key.clone(), request.changed)],
+            when: vec![(request.key.clone(), request.mod_revision)],
             then: vec![Operation::Delete(request.key.clone())],
             ..Transaction::default()
         };
         if let Some(invitation) = self.get(self.key(keys::INVITATIONS, id))? {
             transaction.then.extend(self.evaluate_join_request(home, key_ring, id, &invitation, request)?);
-            transaction.when.push((invitation.key, invitation.changed));
+            transaction.when.push((invitation.key, invitation.mod_revision));
         }
 
         self.transact(transaction)?;

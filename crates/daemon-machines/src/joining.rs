@@ -81,7 +81,7 @@ pub fn join(
     let invitation = InvitationText::parse(invitation)?;
 
     home.prepare()?;
-    let _lock = home.take()?;
+    let _lock = home.acquire_lock()?;
     if home.root_key().exists() || home.store_settings().exists() {
         return Err(JoinError::HasKeys(home.path().to_owned()));
     }
@@ -208,7 +208,7 @@ impl<'a> Handshake<'a> {
     fn check_invitation_is_open(&self) -> Result<EtcdRevision, JoinError> {
         let record = self.get(&self.invitation_key)?.ok_or(InvitationError::Unknown)?;
         match record.value.first() {
-            Some(state) if *state == State::Open as u8 => Ok(record.changed),
+            Some(state) if *state == State::Open as u8 => Ok(record.mod_revision),
             Some(state) if *state == State::Used as u8 => Err(InvitationError::Used.into()),
             _ => Err(InvitationError::Expired.into()),
         }

@@ -175,7 +175,7 @@ impl SharedStores {
         let key = self.key(keys::LAYOUT, &[]);
         let layout = response.record(&key).and_then(|record| self.open_layout(record)).unwrap_or_default();
 
-        let cached = CachedLayout { layout, revision: response.changed(&key) };
+        let cached = CachedLayout { layout, revision: response.mod_revision(&key) };
         *self.cached_layout.lock() = cached.clone();
         cached
     }

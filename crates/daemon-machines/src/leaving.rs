@@ -28,7 +28,7 @@ pub fn leave(home: &Home, root: &SealingKey) -> Result<(), SetupError> {
     }
 
     if let Some(stores) = SharedStores::open(home, root)?
-        && stores.look()?.clusters.is_empty()
+        && stores.poll()?.clusters.is_empty()
     {
         move_to_home(home, &stores)?;
     }

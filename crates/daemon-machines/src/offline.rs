@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use strongroom_daemon_control::StoreSettings;
 use strongroom_daemon_home::{Home, HomeError, KeyRing, KeySource, files};
 use strongroom_store::StoreError;
-use strongroom_store::etcd::{AcknowledgedFile, Memo};
+use strongroom_store::etcd::{AcknowledgedFile, CheckpointMarker};
 
 use super::{MachinesError, SetupError, SharedStores};
 
@@ -17,9 +17,9 @@ use super::{MachinesError, SetupError, SharedStores};
 ///
 /// [`SetupError::Etcd`] if etcd can't be used. The home directory's settings are unchanged in that case.
 pub fn use_etcd(home: &Home, source: &KeySource, settings: &StoreSettings) -> Result<(), SetupError> {
-    let _lock = home.take()?;
+    let _lock = home.acquire_lock()?;
     let keys = KeyRing::open(home, source)?;
-    SharedStores::begin(home, keys.first_root(), settings)?;
+    SharedStores::set_up(home, keys.first_root(), settings)?;
     Ok(())
 }
 
@@ -32,7 +32,7 @@ pub fn use_etcd(home: &Home, source: &KeySource, settings: &StoreSettings) -> Re
 /// Fails if the home directory can't be written, or if this machine has no commit marker for one of
 /// `clusters`.
 pub fn accept_older(home: &Home, clusters: &[String]) -> Result<(), SetupError> {
-    let _lock = home.take()?;
+    let _lock = home.acquire_lock()?;
 
     for cluster in clusters {
         let commit_marker = home.shared_commit_marker(cluster);

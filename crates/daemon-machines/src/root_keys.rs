@@ -53,7 +53,7 @@ impl SharedStores {
         // If two machines rotate at the same time, the condition lets only one of them succeed.
         let key = self.key(keys::KEY_RING, &[]);
         self.transact(Transaction {
-            when: vec![(key.clone(), published.map_or(0, |record| record.changed))],
+            when: vec![(key.clone(), published.map_or(0, |record| record.mod_revision))],
             then: vec![Operation::Put(key, ring.to_file())],
             ..Transaction::default()
         })?;

@@ -10,7 +10,7 @@ use strongroom_cluster::RecordKeyCipher;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_control::StoreSettings;
 use strongroom_daemon_home::{Home, make_directory};
-use strongroom_os::files::PRIVATE_FOLDER;
+use strongroom_os::files::PRIVATE_DIRECTORY;
 use strongroom_os::process::host_name;
 use strongroom_store::StoreError;
 use strongroom_store::etcd::{
@@ -101,9 +101,9 @@ pub struct Messages {
     /// The names of the clusters that were deleted and created again since this daemon opened them.
     pub replaced: Vec<String>,
     /// The requests of machines that want to join the installation.
-    pub joining: Vec<EtcdRecord>,
+    pub join_requests: Vec<EtcdRecord>,
     /// The requests for parts of backup archives.
-    pub images: Vec<EtcdRecord>,
+    pub archive_requests: Vec<EtcdRecord>,
 }
 
 impl SharedStores {
@@ -116,7 +116,7 @@ impl SharedStores {
 
     /// Connects to etcd with new settings, and saves them in the home directory. Fails if the home directory
     /// already has different settings.
-    pub fn begin(home: &Home, root: &SealingKey, settings: &StoreSettings) -> Result<Self, MachinesError> {
+    pub fn set_up(home: &Home, root: &SealingKey, settings: &StoreSettings) -> Result<Self, MachinesError> {
         if let Some((existing, _)) = settings::load(home)?
             && existing != *settings
         {
@@ -156,7 +156,7 @@ impl SharedStores {
         };
 
         stores.claim_prefix(root)?;
-        make_directory(&home.shared(), PRIVATE_FOLDER)?;
+        make_directory(&home.shared(), PRIVATE_DIRECTORY)?;
         Ok(stores)
     }
 
@@ -191,7 +191,7 @@ impl SharedStores {
 
     /// Reads the list of clusters and the pending requests from etcd, in one transaction. Also refreshes the
     /// cached key ring, layout and cluster names.
-    pub fn look(&self) -> Result<Messages, MachinesError> {
+    pub fn poll(&self) -> Result<Messages, MachinesError> {
         let names_prefix = self.key(keys::CLUSTER_NAMES, &[]);
         let join_requests_prefix = self.key(keys::JOIN_REQUESTS, &[]);
         let archive_requests_prefix = self.key(keys::ARCHIVE_REQUESTS, &[]);
@@ -211,7 +211,7 @@ impl SharedStores {
         let mut replaced = Vec::new();
         for record in &response.records {
             let Some(name) = self.decrypt_name(&record.key, &names_prefix) else { continue };
-            if self.is_replaced(&name, record.changed) {
+            if self.is_replaced(&name, record.mod_revision) {
                 replaced.push(name.clone());
             }
             clusters.push(name);
@@ -222,8 +222,8 @@ impl SharedStores {
         Ok(Messages {
             clusters,
             replaced,
-            joining: records_with_prefix(&response, &join_requests_prefix),
-            images: records_with_prefix(&response, &archive_requests_prefix),
+            join_requests: records_with_prefix(&response, &join_requests_prefix),
+            archive_requests: records_with_prefix(&response, &archive_requests_prefix),
         })
     }
 
@@ -248,7 +248,7 @@ impl SharedStores {
             daemon: self.daemon,
             machine: host_name(),
             place: self.home_identity(),
-            memo: Box::new(commit_marker),
+            marker: Box::new(commit_marker),
         }
     }
 
@@ -273,7 +273,7 @@ impl SharedStores {
 
     /// Returns the current time in seconds since 1970.
     pub(super) fn now(&self) -> u64 {
-        self.client.clock()
+        self.client.unix_time()
     }
 
     /// Identifies this machine and this home directory, by the machine's ID and the inode of the lock file.

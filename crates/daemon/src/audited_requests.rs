@@ -106,7 +106,7 @@ impl AuditedRequest {
         // The description contains IDs and names from the command line, so its length must be limited.
         Self {
             cluster: cluster.cloned(),
-            description: strongroom_monitor::short(description.as_ref()),
+            description: strongroom_text::abbreviate(description.as_ref()),
             has_own_record: false,
         }
     }

@@ -71,9 +71,9 @@ pub enum ConfigError {
     Backups(#[from] RetentionError),
     #[error(transparent)]
     Network(#[from] InterfaceError),
-    /// `[aws]` is invalid. The message comes from [`strongroom_aws::ApiConfig::problem`].
+    /// `[aws]` is invalid.
     #[error("{0}")]
-    Api(String),
+    Api(strongroom_aws::ConfigError),
     #[error(transparent)]
     Metrics(MonitorError),
 }
@@ -117,10 +117,8 @@ impl Config {
         self.backups.validate()?;
         self.network.validate()?;
 
-        if let Some(aws) = &self.aws
-            && let Some(problem) = aws.api.problem()
-        {
-            return Err(ConfigError::Api(problem));
+        if let Some(aws) = &self.aws {
+            aws.api.validate().map_err(ConfigError::Api)?;
         }
         Ok(())
     }

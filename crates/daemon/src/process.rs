@@ -11,7 +11,7 @@ pub(crate) fn prepare() {
             "core dumps can't be disabled ({error}): run `ulimit -c 0` before you start the daemon"
         );
     }
-    if let Err(error) = process::refuse_debuggers() {
+    if let Err(error) = process::block_debuggers() {
         tracing::warn!("the daemon can't be protected from debuggers of the same user ({error})");
     }
     lock_memory();

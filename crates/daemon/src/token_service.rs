@@ -105,8 +105,8 @@ impl TokenService {
     }
 
     /// Allows the processes of the system user with this ID to connect to the nodes.
-    pub fn admit(&self, user: u32) {
-        self.manager.shared_state().token_policy.wait().admit(user);
+    pub fn authorize(&self, user: u32) {
+        self.manager.shared_state().token_policy.wait().authorize(user);
     }
 
     /// Returns whether changes can be saved in the token's directory.
@@ -175,7 +175,7 @@ impl TokenService {
     }
 
     /// Saves the token's metrics in the directory of a `strongroom run` from now on.
-    pub fn export_figures(&self, directory: &Path) {
+    pub fn export_metrics(&self, directory: &Path) {
         self.exporter.start(&self.manager, directory);
     }
 

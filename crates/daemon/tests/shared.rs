@@ -177,11 +177,11 @@ fn data_area_requires_login() {
     for without_place in [Request::Random { len: 8 }, update(1)] {
         let mut client = Sharing::connect(&home, 1);
         client.ask(update(20_000)).unwrap_err();
-        assert_eq!(client.memory_channel.data_room(), 0);
+        assert_eq!(client.memory_channel.max_payload_len(), 0);
         let login = Login { role: Role::CryptoUser, user: None, password: Blob::from(PASSWORD) };
         client.ask(Request::Login(login)).unwrap();
         client.ask(update(20_000)).unwrap_err();
-        assert!((20_000..30_000).contains(&client.memory_channel.data_room()));
+        assert!((20_000..30_000).contains(&client.memory_channel.max_payload_len()));
         let frame = frames_of(&[without_place]);
         client.memory_channel.write_with_data(|| Some(&client.socket), &frame, b"data").unwrap();
         assert_eq!(client.results(1).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);

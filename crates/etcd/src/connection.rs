@@ -230,7 +230,7 @@ impl EtcdClient for Connection {
         Duration::new(now.tv_sec.cast_unsigned(), u32::try_from(now.tv_nsec).unwrap_or(0))
     }
 
-    fn clock(&self) -> u64 {
+    fn unix_time(&self) -> u64 {
         SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
     }
 }

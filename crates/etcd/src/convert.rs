@@ -57,9 +57,9 @@ pub(crate) fn to_response(mut response: etcd_client::TxnResponse) -> Result<TxnR
 }
 
 pub(crate) fn to_record(key_value: KeyValue) -> EtcdRecord {
-    let changed = key_value.mod_revision();
+    let mod_revision = key_value.mod_revision();
     let (key, value) = key_value.into_key_value();
-    EtcdRecord { key, value, changed }
+    EtcdRecord { key, value, mod_revision }
 }
 
 /// Converts the event of a watch. Returns `None` if the event has no key.

@@ -13,7 +13,7 @@ use strongroom_daemon_control::ControlError;
 pub enum RunnerError {
     /// The command can't be explored, or there is no finding to replay.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// A file can't be read or written.
     #[error("{0}")]
     File(String),
@@ -31,7 +31,7 @@ pub enum RunnerError {
 
 impl RunnerError {
     pub(crate) fn rejected(message: impl Into<String>) -> Self {
-        Self::Refused(message.into())
+        Self::Rejected(message.into())
     }
 }
 

@@ -36,7 +36,7 @@ pub use context::run;
 pub use debugger::Debugger;
 pub use error::RunnerError;
 use error::file_error;
-pub use exploration::previous::Earlier;
+pub use exploration::previous::PreviousExploration;
 pub use host::{Environment, Host, TokenDaemon};
 pub use options::Options;
 pub use outcome::{Listing, Outcome, Replay};

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use strongroom_explore::report::Layout;
-use strongroom_explore::{Expect, Known, Selection};
+use strongroom_explore::{Expect, KnownFindings, Selection};
 
-use crate::{Debugger, Earlier};
+use crate::{Debugger, PreviousExploration};
 
 /// The options of an exploration.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ pub struct Options {
     /// a line feed.
     pub faults: String,
     /// The findings that the user has accepted.
-    pub known: Known,
+    pub known: KnownFindings,
     /// The path of the file of known findings, for messages. The file may not exist.
     pub known_file: PathBuf,
     /// The twin file, if the cluster imitates another device.
@@ -51,7 +51,7 @@ pub struct Options {
     /// The command line that these options came from. It's saved so that a replay can use the same options.
     pub command_line: Vec<OsString>,
     /// With `--replay` or `--failed`, the previous exploration, whose plans run instead of new plans.
-    pub earlier: Option<Earlier>,
+    pub previous: Option<PreviousExploration>,
     /// The debugger or shell in which a finding is replayed.
     pub debugger: Option<Debugger>,
     /// The function that formats progress messages.
@@ -61,6 +61,6 @@ pub struct Options {
 impl Options {
     /// Reports whether a single finding is replayed. A replay doesn't write to the output directory.
     pub(crate) fn is_replay(&self) -> bool {
-        self.earlier.as_ref().is_some_and(|earlier| earlier.finding.is_some())
+        self.previous.as_ref().is_some_and(|previous| previous.finding.is_some())
     }
 }

@@ -42,7 +42,7 @@ fn write_plans(directory: &Path, user_faults: &str, plan: Option<(u32, &str)>) -
 }
 
 /// Returns the directory with the plans, if this process was started by a run of `explore`.
-pub fn folder() -> Option<PathBuf> {
+pub fn directory() -> Option<PathBuf> {
     env::var_os(VARIABLE).map(PathBuf::from).filter(|directory| directory.is_dir())
 }
 

@@ -7,7 +7,8 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use rustix::termios::tcgetwinsize;
-use strongroom_explore::report::{Layout, count, duration};
+use strongroom_explore::report::Layout;
+use strongroom_text::format::{human_duration, pluralize};
 use strongroom_text::visible;
 
 /// Moves the cursor to the start of the line, and erases the line (ECMA-48, "EL").
@@ -83,13 +84,13 @@ impl State {
     fn describe(&self) -> String {
         let mut parts = Vec::new();
         if let Some((remaining_plans, findings)) = self.counts {
-            parts.push(format!("{remaining_plans} left, {}", count(findings, "finding")));
+            parts.push(format!("{remaining_plans} left, {}", pluralize(findings, "finding")));
         }
 
         for (activity, since) in self.activities.values() {
             parts.push(match since.elapsed().as_secs() {
                 0 => activity.clone(),
-                seconds => format!("{activity} ({})", duration(seconds as f64)),
+                seconds => format!("{activity} ({})", human_duration(seconds as f64)),
             });
         }
         parts.join(" | ")

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::caller_rules::add_broken_rules;
 use crate::collections::group_indexes;
 use crate::report::{Hint, and_others};
-use crate::{BrokenRule, EvaluatedRun, Known, RunResult, Span};
+use crate::{BrokenRule, EvaluatedRun, KnownFindings, RunResult, Span};
 
 /// The prefix that distinguishes the ID of a hint from the ID of a finding.
 pub(crate) const ID_PREFIX: &str = "hint-";
@@ -32,7 +32,7 @@ impl RunHint {
 pub fn hints(
     runs: &[EvaluatedRun],
     broken_in_baselines: Vec<BrokenRule>,
-    known: &Known,
+    known: &KnownFindings,
     fail_on_hints: bool,
 ) -> Vec<Hint> {
     let mut broken_rules = Vec::new();
@@ -61,7 +61,7 @@ pub fn hints(
     hints
 }
 
-fn report_hint(kind: &str, text: String, known: &Known, fail_on_hints: bool) -> Hint {
+fn report_hint(kind: &str, text: String, known: &KnownFindings, fail_on_hints: bool) -> Hint {
     let id = format!("{ID_PREFIX}{kind}");
     let known = known.reason_for_hint(&id).map(str::to_owned);
 

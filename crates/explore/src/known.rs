@@ -5,11 +5,11 @@ use strongroom_model::wildcard::matches_function;
 
 use crate::hints::ID_PREFIX;
 use crate::report::Run;
-use crate::{FailureKind, RunResult, function_pattern};
+use crate::{FailureKind, RunResult, UnknownFailureError, UnknownFunctionError, function_pattern};
 
 /// The findings and hints that the user has reviewed and accepted.
 #[derive(Debug, Default)]
-pub struct Known(Vec<Entry>);
+pub struct KnownFindings(Vec<Entry>);
 
 /// An error in the file of known findings.
 #[derive(Debug, thiserror::Error)]
@@ -49,10 +49,10 @@ pub enum EntryError {
     UnknownResult(String),
     /// This value of `calls` matches no function.
     #[error("{0:?} is wrong: {1}")]
-    UnknownFunction(String, String),
+    UnknownFunction(String, UnknownFunctionError),
     /// This value of `failures` isn't the name of a failure.
     #[error("{0:?} is wrong: {1}")]
-    UnknownFailure(String, String),
+    UnknownFailure(String, UnknownFailureError),
 }
 
 /// A validated entry. It accepts a finding if one of the finding's runs meets all conditions. An empty list
@@ -92,7 +92,7 @@ enum StringOrList {
     List(Vec<String>),
 }
 
-impl Known {
+impl KnownFindings {
     /// Parses the content of the file.
     ///
     /// # Errors

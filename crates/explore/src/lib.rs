@@ -32,21 +32,21 @@ mod test_results;
 
 pub use baseline::Baseline;
 pub use caller_rules::{BrokenRule, Rule, RuleChecker};
-pub use catalog::{Effect, FailureKind, FailureSpec, Load, Span, Tried};
+pub use catalog::{Effect, FailureKind, FailureSpec, Load, Span, Tried, UnknownFailureError};
 pub use digest::digest;
 pub use evaluator::{Cause, Expect, Mistake, Verdict, evaluate, has_missed_caller};
 pub use findings::{EvaluatedRun, findings};
 pub use hints::{RunHint, hints};
-pub use known::{EntryError, Known, KnownError};
+pub use known::{EntryError, KnownError, KnownFindings};
 pub use observation::{
     Crash, Exit, FailedRequest, FileState, Limit, Object, Observation, ProgramResult, REQUEST_HEADING,
     Recovery, SecondRun, ServerRun, State,
 };
 pub use plan::Plan;
-pub use planner::{History, Planner, PlannerState, Plans, Test};
+pub use planner::{History, Planner, PlannerState, Plans, Test, TooManyCallsError};
 pub use recording::{MAX_RECORDING, ObjectCounter, ObjectPeak, RecordedCall, Recording, plan_source};
 pub use report::coverage::coverage;
 pub use result::RunResult;
-pub use selection::{Selection, function_pattern};
+pub use selection::{Selection, UnknownFunctionError, function_pattern};
 pub use stack::{Frame, Stack};
 pub use test_results::failed_tests;

@@ -35,15 +35,20 @@ impl Selection {
     }
 }
 
+/// A pattern matches no PKCS#11 function and no AWS operation.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("no function has this name; write one like C_Sign, 'C_Sign*' or kms:Encrypt")]
+pub struct UnknownFunctionError;
+
 /// Validates a pattern of function names, and returns it without surrounding whitespace.
 ///
 /// # Errors
 ///
 /// Fails if the pattern matches no PKCS#11 function and no AWS operation.
-pub fn function_pattern(text: &str) -> Result<String, String> {
+pub fn function_pattern(text: &str) -> Result<String, UnknownFunctionError> {
     let pattern = text.trim();
     if !functions::all_names().any(|function| matches_function(pattern, function)) {
-        return Err("no function has this name; write one like C_Sign, 'C_Sign*' or kms:Encrypt".to_owned());
+        return Err(UnknownFunctionError);
     }
     Ok(pattern.to_owned())
 }

@@ -5,10 +5,11 @@ mod report_samples;
 use std::collections::HashSet;
 
 use strongroom_explore::RunResult;
-use strongroom_explore::report::{self, Layout, Report, count, duration, finding_lines, html, junit};
+use strongroom_explore::report::{self, Layout, Report, finding_lines, html, junit};
 use strongroom_text::is_hidden;
 
 use report_samples::{empty, good, incomplete, large, printed, realistic, with_suffix};
+use strongroom_text::format::{human_duration, pluralize};
 
 /// The layout for a pipe.
 const PIPE: Layout = |heading, text| format!("{heading}{text}\n");
@@ -33,10 +34,10 @@ fn times_and_numbers_read_as_people_say_them() {
         (f64::NAN, "0 s"),
     ];
     for (seconds, words) in times {
-        assert_eq!(duration(seconds), words);
+        assert_eq!(human_duration(seconds), words);
     }
-    assert_eq!([0, 1, 22].map(|number| count(number, "call")), ["0 calls", "1 call", "22 calls"]);
-    assert_eq!(count(2, "process"), "2 processes");
+    assert_eq!([0, 1, 22].map(|number| pluralize(number, "call")), ["0 calls", "1 call", "22 calls"]);
+    assert_eq!(pluralize(2, "process"), "2 processes");
 }
 
 #[test]

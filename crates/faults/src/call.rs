@@ -30,7 +30,7 @@ pub struct InterceptedCall<'a> {
 
 impl<'a> InterceptedCall<'a> {
     /// Describes a call of an AWS API. `key` is the key, alias, CA or cluster that the request names.
-    pub const fn of_aws(function: &'a str, key: Option<&'a str>, key_names: &'a [String]) -> Self {
+    pub const fn for_aws(function: &'a str, key: Option<&'a str>, key_names: &'a [String]) -> Self {
         Self {
             function,
             mechanism: None,

@@ -29,7 +29,7 @@ const MAX_SKIPPED_DRAWS: u64 = 10_000_000;
 ///
 /// Every parameter named `now` is the time that has passed since the plan was loaded.
 #[derive(Debug)]
-pub struct Judge {
+pub struct Evaluator {
     plan: Plan,
     /// The faults that earlier faults hide. The analysis runs on first use, because only [`Self::problems`]
     /// needs the result.
@@ -107,14 +107,14 @@ struct NumberedCall<'a> {
     now: Duration,
 }
 
-impl Default for Judge {
+impl Default for Evaluator {
     /// Returns an evaluator without faults, which only numbers calls.
     fn default() -> Self {
         Self::new(Plan::default())
     }
 }
 
-impl Judge {
+impl Evaluator {
     /// Creates an evaluator that hasn't seen any call yet.
     pub fn new(plan: Plan) -> Self {
         let state = State {
@@ -233,7 +233,7 @@ impl Judge {
 
     /// Returns the timed events whose start time has come, and marks them as fired, so that each event is
     /// returned only once.
-    pub fn due(&self, now: Duration) -> Vec<DueEvent> {
+    pub fn take_due_events(&self, now: Duration) -> Vec<DueEvent> {
         let mut state = self.state.lock();
         let mut events = Vec::new();
 
@@ -264,7 +264,7 @@ impl Judge {
     ///
     /// Returns false if the previous attempt failed for the same reason, so that the daemon logs it only
     /// once.
-    pub fn note_impossible(&self, event: &DueEvent, reason: String, now: Duration) -> bool {
+    pub fn record_impossible(&self, event: &DueEvent, reason: String, now: Duration) -> bool {
         let mut state = self.state.lock();
         let state = state.faults.get_mut(event.fault).expect("the event belongs to this evaluator's plan");
         state.fired = state.fired.saturating_sub(1);
@@ -408,7 +408,7 @@ impl State {
 
         // The restart also replaces a fault that only delays the call. Otherwise, a delay on every call would
         // hide the restart from the process forever.
-        if outcome.verdict == Verdict::GoOn {
+        if outcome.verdict == Verdict::Proceed {
             let restart = self.faults[index].outcome(index, &plan.faults[index], call, numbers);
             outcome = Outcome { delay: outcome.delay.max(restart.delay), ..restart };
         }

@@ -10,7 +10,7 @@ use crate::source::InvalidPlan;
 
 /// The resources of a cluster that a plan's faults can refer to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Inventory {
+pub struct ClusterResources {
     /// The cluster's name, for error messages.
     pub cluster: String,
     /// The cluster's nodes, including stopped nodes.
@@ -30,7 +30,7 @@ impl Plan {
     /// # Errors
     ///
     /// Returns the first fault that is impossible in this cluster, with its position in the plan.
-    pub fn check(&self, resources: &Inventory) -> Result<(), InvalidPlan> {
+    pub fn check(&self, resources: &ClusterResources) -> Result<(), InvalidPlan> {
         for fault in &self.faults {
             fault.check(resources)?;
         }
@@ -58,7 +58,7 @@ impl Plan {
 }
 
 impl Fault {
-    fn check(&self, resources: &Inventory) -> Result<(), InvalidPlan> {
+    fn check(&self, resources: &ClusterResources) -> Result<(), InvalidPlan> {
         if let Some(node) = self.when.node {
             self.check_node("node", node, resources)?;
         }
@@ -91,7 +91,12 @@ impl Fault {
         self.when.is_time_only() && self.when.from.is_none_or(|from| from == Duration::ZERO)
     }
 
-    fn check_nodes(&self, member: &str, nodes: &Nodes, resources: &Inventory) -> Result<(), InvalidPlan> {
+    fn check_nodes(
+        &self,
+        member: &str,
+        nodes: &Nodes,
+        resources: &ClusterResources,
+    ) -> Result<(), InvalidPlan> {
         if let Nodes::Listed(nodes) = nodes {
             for node in nodes {
                 self.check_node(member, *node, resources)?;
@@ -100,8 +105,13 @@ impl Fault {
         Ok(())
     }
 
-    fn check_node(&self, member: &str, node: NodeId, resources: &Inventory) -> Result<(), InvalidPlan> {
-        let Inventory { cluster, nodes, .. } = resources;
+    fn check_node(
+        &self,
+        member: &str,
+        node: NodeId,
+        resources: &ClusterResources,
+    ) -> Result<(), InvalidPlan> {
+        let ClusterResources { cluster, nodes, .. } = resources;
         if nodes.contains(&node) {
             return Ok(());
         }

@@ -8,7 +8,7 @@ use strongroom_model::{AwsService, Function};
 use crate::call::InterceptedCall;
 use crate::counting::CallNumbers;
 use crate::names::is_module_function;
-use crate::plan::{Action, Break, Conditions, Fault, Forgotten, Plan, Resource};
+use crate::plan::{Action, Conditions, DropPoint, Fault, Forgotten, Plan, Resource};
 
 /// A property that only the calls of some functions have. A condition on the property never matches a call of
 /// another function.
@@ -111,7 +111,7 @@ impl Fault {
     pub(crate) fn reaches_retry(&self, attempt: u32, now: Duration) -> bool {
         // After a lost reply, the retry must get through. On AWS, such a retry is what creates a duplicate
         // key.
-        let loses_reply = self.action == Some(Action::Drop(Break::After)) && !self.onwards;
+        let loses_reply = self.action == Some(Action::Drop(DropPoint::After)) && !self.onwards;
         let default_attempts = if loses_reply || self.event().is_some() { 1 } else { u64::MAX };
         let max_attempts = self.attempts.unwrap_or(default_attempts);
 

@@ -9,7 +9,7 @@ use strongroom_model::{
 use crate::call::InterceptedCall;
 use crate::counting::CallNumbers;
 use crate::exceptions::AwsException;
-use crate::plan::{Action, Break, Event, Fault, Forgotten, Resource};
+use crate::plan::{Action, DropPoint, Event, Fault, Forgotten, Resource};
 
 /// A plan's decision about one call.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,7 +31,7 @@ pub struct Outcome {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Verdict {
     /// The call proceeds normally.
-    GoOn,
+    Proceed,
     /// The PKCS#11 function fails with this error.
     Fail(Error),
     /// The AWS call fails with this exception.
@@ -39,7 +39,7 @@ pub enum Verdict {
     /// The call blocks for this duration, or until the plan is cleared.
     Hang(Duration),
     /// The connection breaks during the call's request.
-    Drop(Break),
+    Drop(DropPoint),
     /// The node rejects the call as busy, and the client may retry it.
     Busy,
     /// The node loses the login, the sessions or all session keys, and the call then proceeds.
@@ -51,7 +51,7 @@ pub enum Verdict {
 }
 
 /// An event that the daemon must start. The event's fault counts as fired, unless the daemon reports back
-/// through [`Judge::note_impossible`](crate::Judge::note_impossible).
+/// through [`Evaluator::record_impossible`](crate::Evaluator::record_impossible).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DueEvent {
     /// The event to start.
@@ -64,14 +64,14 @@ pub struct DueEvent {
 
 impl Outcome {
     pub(crate) const fn without_fault(numbers: CallNumbers) -> Self {
-        Self { delay: Duration::ZERO, verdict: Verdict::GoOn, line: None, fault: None, numbers }
+        Self { delay: Duration::ZERO, verdict: Verdict::Proceed, line: None, fault: None, numbers }
     }
 }
 
 impl Fault {
     /// Returns the verdict for a call on which this fault fires. `index` is the fault's index in its plan.
     pub(crate) fn verdict(&self, index: usize, call: &InterceptedCall<'_>) -> Verdict {
-        let Some(action) = &self.action else { return Verdict::GoOn };
+        let Some(action) = &self.action else { return Verdict::Proceed };
 
         match action {
             Action::Return(code) => Verdict::Fail(Error::new(*code, self.message())),

@@ -12,10 +12,10 @@ use crate::members::{
 };
 use crate::names::{self, NameError};
 use crate::plan::{
-    Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_FAULTS, MAX_PLAN, Nodes, Place, Plan,
+    Action, Conditions, Delay, DropPoint, Event, Fault, Forgotten, MAX_FAULTS, MAX_PLAN, Nodes, Place, Plan,
     Resource,
 };
-use crate::source::{InvalidPlan, Source, Value, duration};
+use crate::source::{InvalidPlan, Source, Value, parse_duration};
 
 /// The maximum value of `rate`, in calls per second.
 const MAX_RATE: f64 = 1e9;
@@ -333,7 +333,7 @@ fn parse_action(
         "return" => parse_return(source, value, when),
         "hang" => source.duration(name, value).map(Action::Hang),
         "drop" => source
-            .keyword(name, value, &[("before", Break::Before), ("after", Break::After)])
+            .keyword(name, value, &[("before", DropPoint::Before), ("after", DropPoint::After)])
             .map(Action::Drop),
         "rate" => source.number(name, value, MAX_RATE).map(Action::Rate),
         "forget" => {
@@ -414,7 +414,7 @@ fn parse_clock_offset(source: &Source<'_>, value: Value<'_, '_>) -> Result<i64, 
         None => (1, text.strip_prefix('+').unwrap_or(text)),
     };
 
-    if let Some(magnitude) = duration(magnitude)
+    if let Some(magnitude) = parse_duration(magnitude)
         && let Ok(seconds @ 1..=MAX_CLOCK_OFFSET_SECONDS) = i64::try_from(magnitude.as_secs())
     {
         return Ok(sign * seconds);

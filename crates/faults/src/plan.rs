@@ -123,7 +123,7 @@ pub enum Action {
     /// The call blocks for this duration, or until the plan is cleared.
     Hang(Duration),
     /// The connection to the node breaks.
-    Drop(Break),
+    Drop(DropPoint),
     /// Each node serves this many calls per second, and rejects further calls as busy.
     Rate(f64),
     /// The node has lost state that the call needs.
@@ -143,7 +143,7 @@ pub enum Action {
 
 /// The point in a request at which a `drop` fault breaks the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Break {
+pub enum DropPoint {
     /// The connection breaks before the node executes the request.
     Before,
     /// The connection breaks after the node has executed the request, but before the reply is sent.

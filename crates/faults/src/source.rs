@@ -118,7 +118,7 @@ impl<'t> Source<'t> {
     /// Reads a duration with its unit, such as `"50ms"`, of at most [`MAX_DELAY`].
     pub(crate) fn duration(&self, name: &str, value: Value<'_, '_>) -> Result<Duration, InvalidPlan> {
         let parsed = match value.get_ref() {
-            DeValue::String(text) => duration(text),
+            DeValue::String(text) => parse_duration(text),
             _ => None,
         };
 
@@ -164,7 +164,7 @@ impl<'t> Source<'t> {
 
 /// Parses a duration with its unit, such as `50ms`, `1.5 s` or `2m`. Returns `None` if the text is malformed
 /// or the duration is negative.
-pub fn duration(text: &str) -> Option<Duration> {
+pub fn parse_duration(text: &str) -> Option<Duration> {
     let text = text.trim();
     let unit_start = text.find(|character: char| character.is_ascii_alphabetic())?;
     let (number, unit) = text.split_at(unit_start);

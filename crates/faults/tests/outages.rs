@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use strongroom_faults::{
-    CallNumbers, Event, Forgotten, InterceptedCall, Judge, Nodes, Plan, Verdict, can_fail, duration,
+    CallNumbers, Evaluator, Event, Forgotten, InterceptedCall, Nodes, Plan, Verdict, can_fail, parse_duration,
 };
 use strongroom_model::NodeId;
 
 const ERROR: &str = "return = 'CKR_DEVICE_ERROR'";
 
-fn judge(plan: &str) -> Judge {
-    Judge::new(Plan::parse(plan.as_bytes()).unwrap())
+fn judge(plan: &str) -> Evaluator {
+    Evaluator::new(Plan::parse(plan.as_bytes()).unwrap())
 }
 
 fn call(function: &str, process: u8, session: u64) -> InterceptedCall<'_> {
@@ -64,7 +64,7 @@ fn a_plan_with_the_numbers_of_a_call_meets_only_that_call() {
 
 #[test]
 fn looking_up_counts_nothing() {
-    let judge = Judge::default();
+    let judge = Evaluator::default();
     assert_eq!(judge.decide_uncounted(&call("C_Sign", 1, 5), Duration::ZERO).numbers, CallNumbers::default());
     let first = judge.decide(&call("C_Sign", 2, 6), Duration::ZERO).numbers;
     assert_eq!(first, CallNumbers { nth: Some(1), process: Some(1), session: Some(1) });
@@ -79,7 +79,7 @@ fn a_call_that_is_repeated_after_busy_has_one_number() {
     let judge = judge("[[fault]]\nrate = 1");
     let decide = |seconds| judge.decide(&call("C_Sign", 1, 1), Duration::from_secs(seconds));
     let outcomes = [0, 0, 5].map(decide).map(|outcome| (outcome.verdict, outcome.numbers.nth));
-    assert_eq!(outcomes, [(Verdict::GoOn, Some(1)), (Verdict::Busy, None), (Verdict::GoOn, Some(2))]);
+    assert_eq!(outcomes, [(Verdict::Proceed, Some(1)), (Verdict::Busy, None), (Verdict::Proceed, Some(2))]);
 }
 
 #[test]
@@ -100,7 +100,8 @@ fn a_fault_with_onwards_meets_every_later_call_before_all_other_faults() {
 
 #[test]
 fn an_event_names_one_node_a_list_or_all() {
-    let event = |action: &str| judge(&format!("[[fault]]\n{action}")).due(Duration::ZERO).remove(0).event;
+    let event =
+        |action: &str| judge(&format!("[[fault]]\n{action}")).take_due_events(Duration::ZERO).remove(0).event;
     assert_eq!(event("stop = 'all'"), Event::Stop(Nodes::All));
     assert_eq!(event("disconnect = [1, 0, 1]"), Event::Disconnect(Nodes::Listed(vec![NodeId(0), NodeId(1)])));
 }
@@ -132,7 +133,7 @@ fn members_that_do_not_fit_are_refused_in_their_line() {
 fn other_crates_read_functions_and_times_as_plans_do() {
     assert_eq!(["C_Sign", "C_Initialize", "C_Finalize", "C_Sing"].map(can_fail), [true, true, false, false]);
     assert_eq!(
-        ["500ms", "2m", "2"].map(duration),
+        ["500ms", "2m", "2"].map(parse_duration),
         [Some(500), Some(120_000), None].map(|ms| ms.map(Duration::from_millis))
     );
 }
@@ -198,7 +199,7 @@ fn plan_that_mixes_aws_and_pkcs11_is_refused() {
 fn attempts(faults: &[&str]) -> Vec<usize> {
     let faults: Vec<_> = faults.iter().map(|fault| format!("{{ function = 'kms:Sign', {fault} }}")).collect();
     let judge = judge(&format!("fault = [{}]", faults.join(", ")));
-    let call = InterceptedCall::of_aws("kms:Sign", None, &[]);
+    let call = InterceptedCall::for_aws("kms:Sign", None, &[]);
     let mut outcomes = vec![judge.decide(&call, Duration::from_secs(1))];
     for attempt in 2..=4 {
         let now = Duration::from_secs(attempt.into());

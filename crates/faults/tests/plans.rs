@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use strongroom_faults::{Break, DueEvent, Event, InterceptedCall, Inventory, Judge, Nodes, Plan, Verdict};
+use strongroom_faults::{
+    ClusterResources, DropPoint, DueEvent, Evaluator, Event, InterceptedCall, Nodes, Plan, Verdict,
+};
 use strongroom_model::{IDLE_SESSION_ENDED, MechanismType, NodeId, ReturnCode, UnusualAnswer};
 
 const CALL: InterceptedCall<'static> = InterceptedCall {
@@ -17,14 +19,14 @@ const CALL: InterceptedCall<'static> = InterceptedCall {
     idle: None,
 };
 
-fn judge(plan: &str) -> Judge {
-    Judge::new(Plan::parse(plan.as_bytes()).unwrap())
+fn judge(plan: &str) -> Evaluator {
+    Evaluator::new(Plan::parse(plan.as_bytes()).unwrap())
 }
 
 /// Returns the numbers of the calls that fail, of 20.
 fn failing(plan: &str) -> Vec<usize> {
     let judge = judge(plan);
-    (1..=20).filter(|_| !matches!(judge.decide(&CALL, Duration::ZERO).verdict, Verdict::GoOn)).collect()
+    (1..=20).filter(|_| !matches!(judge.decide(&CALL, Duration::ZERO).verdict, Verdict::Proceed)).collect()
 }
 
 #[test]
@@ -72,11 +74,11 @@ fn the_first_fault_that_applies_happens_and_all_count() {
          [[fault]]\nfunction = \"C_Login\"\nforget = \"user\"\n",
     );
     let decide = |call| judge.decide(&call, Duration::ZERO);
-    assert_eq!(decide(CALL).verdict, Verdict::Drop(Break::After));
+    assert_eq!(decide(CALL).verdict, Verdict::Drop(DropPoint::After));
     let second = decide(CALL);
     assert_eq!(second.delay, Duration::from_secs(2));
     assert!(matches!(second.verdict, Verdict::Fail(error) if error.code == ReturnCode(0x8000_0001)));
-    assert_eq!(decide(CALL).verdict, Verdict::GoOn);
+    assert_eq!(decide(CALL).verdict, Verdict::Proceed);
     let login = decide(InterceptedCall { function: "C_Login", ..CALL }).verdict;
     assert!(matches!(login, Verdict::Fail(error) if error.code == ReturnCode::PIN_INCORRECT));
     let status = judge.status();
@@ -109,15 +111,15 @@ fn events_happen_at_their_time_or_with_a_call() {
     let judge =
         judge("[[fault]]\nfrom = \"5s\"\nstop = 1\nfor = \"2s\"\n[[fault]]\nnth = 2\nremove_token = true\n");
     assert_eq!(judge.next_event_time(), Some(Duration::from_secs(5)));
-    assert_eq!(judge.due(Duration::from_secs(4)), []);
+    assert_eq!(judge.take_due_events(Duration::from_secs(4)), []);
     let stop = DueEvent {
         event: Event::Stop(Nodes::Listed(vec![NodeId(1)])),
         lasts: Some(Duration::from_secs(2)),
         fault: 0,
     };
-    assert_eq!(judge.due(Duration::from_secs(6)), [stop]);
-    assert_eq!((judge.due(Duration::from_secs(7)), judge.next_event_time()), (vec![], None));
-    assert_eq!(judge.decide(&CALL, Duration::ZERO).verdict, Verdict::GoOn);
+    assert_eq!(judge.take_due_events(Duration::from_secs(6)), [stop]);
+    assert_eq!((judge.take_due_events(Duration::from_secs(7)), judge.next_event_time()), (vec![], None));
+    assert_eq!(judge.decide(&CALL, Duration::ZERO).verdict, Verdict::Proceed);
     let removal = DueEvent { event: Event::RemoveToken, lasts: None, fault: 1 };
     assert_eq!(judge.decide(&CALL, Duration::ZERO).verdict, Verdict::Event(removal));
 }
@@ -127,35 +129,35 @@ fn an_impossible_event_counts_when_it_has_happened() {
     let judge = judge("[[fault]]\nfrom = \"5s\"\ndamage = \"backup\"\n[[fault]]\ntimes = 1\nstop = 1\n");
     let happened = || judge.status().iter().map(|fault| fault.happened).collect::<Vec<_>>();
     let seconds = Duration::from_secs;
-    let due = judge.due(seconds(5));
+    let due = judge.take_due_events(seconds(5));
     assert_eq!((due.len(), happened()), (1, vec![1, 0]));
-    assert!(judge.note_impossible(&due[0], "there is no backup".to_owned(), seconds(5)));
-    assert_eq!((happened(), judge.due(seconds(5)).len()), (vec![0, 0], 0));
+    assert!(judge.record_impossible(&due[0], "there is no backup".to_owned(), seconds(5)));
+    assert_eq!((happened(), judge.take_due_events(seconds(5)).len()), (vec![0, 0], 0));
     assert_eq!(judge.problems(), ["the fault in line 1 hasn't fired: there is no backup"]);
     // It's tried again, and only a new problem is worth a line in the log.
-    let again = judge.due(judge.next_event_time().unwrap());
-    assert!(!judge.note_impossible(&again[0], "there is no backup".to_owned(), seconds(6)));
-    assert_eq!(judge.due(seconds(60)), due);
+    let again = judge.take_due_events(judge.next_event_time().unwrap());
+    assert!(!judge.record_impossible(&again[0], "there is no backup".to_owned(), seconds(6)));
+    assert_eq!(judge.take_due_events(seconds(60)), due);
     assert_eq!((judge.problems().len(), judge.next_event_time()), (0, None));
 
     // With a condition, the next call that meets it tries again.
     for _ in 0..2 {
         let Verdict::Event(stop) = judge.decide(&CALL, seconds(1)).verdict else { panic!("no event") };
         assert_eq!(happened(), [1, 1]);
-        judge.note_impossible(&stop, "there is no node 1".to_owned(), seconds(1));
+        judge.record_impossible(&stop, "there is no node 1".to_owned(), seconds(1));
     }
     assert_eq!((happened(), judge.problems().len()), (vec![1, 0], 1));
 }
 
 #[test]
 fn a_fault_that_cannot_happen_to_the_cluster_is_named_with_its_place() {
-    let inventory = Inventory {
+    let inventory = ClusterResources {
         cluster: "test".to_owned(),
         nodes: vec![NodeId(0), NodeId(1)],
         has_backup: false,
         uses_disk: false,
     };
-    let check = |fault: &str, inventory: &Inventory| {
+    let check = |fault: &str, inventory: &ClusterResources| {
         Plan::parse(format!("[[fault]]\n{fault}\n").as_bytes()).unwrap().check(inventory)
     };
     let cases = [
@@ -175,7 +177,7 @@ fn a_fault_that_cannot_happen_to_the_cluster_is_named_with_its_place() {
         assert_eq!(problem.place.column, column, "{fault}: {problem}");
         assert!(problem.message.contains(part), "{fault}: {problem}");
     }
-    let empty = Inventory { nodes: Vec::new(), ..inventory.clone() };
+    let empty = ClusterResources { nodes: Vec::new(), ..inventory.clone() };
     assert!(check("stop = 0", &empty).unwrap_err().message.contains("no nodes yet"));
 
     // What can still happen is accepted.
@@ -184,7 +186,7 @@ fn a_fault_that_cannot_happen_to_the_cluster_is_named_with_its_place() {
     {
         assert_eq!(check(fault, &inventory), Ok(()), "{fault}");
     }
-    let full = Inventory { has_backup: true, uses_disk: true, ..inventory };
+    let full = ClusterResources { has_backup: true, uses_disk: true, ..inventory };
     for fault in ["damage = \"backup\"", "full = \"disk\""] {
         assert_eq!(check(fault, &full), Ok(()), "{fault}");
     }
@@ -239,7 +241,7 @@ fn a_mistake_is_named_with_its_place_and_the_nearest_word() {
 #[test]
 fn a_clock_moves_by_any_unit() {
     let moved = |by: &str| {
-        let due = judge(&format!("[[fault]]\nclock = \"{by}\"\n")).due(Duration::ZERO);
+        let due = judge(&format!("[[fault]]\nclock = \"{by}\"\n")).take_due_events(Duration::ZERO);
         due.into_iter().map(|due| due.event).collect::<Vec<_>>()
     };
     assert_eq!(moved("+8d"), [Event::Clock(8 * 86_400)]);
@@ -264,15 +266,15 @@ fn answer_hits_only_the_calls_that_can_give_it() {
     let verdict =
         |fault: &str, call| judge(&format!("[[fault]]\n{fault}")).decide(&call, Duration::ZERO).verdict;
     let rsa = InterceptedCall { mechanism: Some(MechanismType::RSA_PKCS), ..CALL };
-    let list = InterceptedCall::of_aws("kms:ListKeys", None, &[]);
+    let list = InterceptedCall::for_aws("kms:ListKeys", None, &[]);
 
     assert_eq!(verdict("answer = 'leading-zero'", CALL), Verdict::Answer(UnusualAnswer::LeadingZeroR));
-    assert_eq!(verdict("answer = 'leading-zero'", rsa), Verdict::GoOn);
-    assert_eq!(verdict("answer = 'short-page'", CALL), Verdict::GoOn);
+    assert_eq!(verdict("answer = 'leading-zero'", rsa), Verdict::Proceed);
+    assert_eq!(verdict("answer = 'short-page'", CALL), Verdict::Proceed);
     for fault in ["answer = 'short-page'", "answer = 'short-page'\nfunction = 'kms:*'"] {
         assert_eq!(verdict(fault, list), Verdict::Answer(UnusualAnswer::ShortPage));
     }
-    assert_eq!(verdict("answer = 'short-page'\nuser = 'app'", list), Verdict::GoOn);
+    assert_eq!(verdict("answer = 'short-page'\nuser = 'app'", list), Verdict::Proceed);
 }
 
 #[test]
@@ -320,11 +322,11 @@ fn idle_time_counts_from_the_loading_of_the_plan() {
         judge.decide(&call, Duration::from_secs(now)).verdict
     };
 
-    assert_eq!(verdict(Some(100), 29), Verdict::GoOn);
+    assert_eq!(verdict(Some(100), 29), Verdict::Proceed);
     assert!(matches!(verdict(Some(30), 30), Verdict::Fail(error) if error.message == IDLE_SESSION_ENDED));
     // The process keeps its other sessions.
-    assert_eq!(verdict(Some(29), 100), Verdict::GoOn);
-    assert_eq!(verdict(None, 100), Verdict::GoOn);
+    assert_eq!(verdict(Some(29), 100), Verdict::Proceed);
+    assert_eq!(verdict(None, 100), Verdict::Proceed);
 }
 
 #[test]

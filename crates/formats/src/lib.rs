@@ -62,7 +62,7 @@ macro_rules! stored_since_v2 {
 
 stored_since_v2! {
     Head Fence Presence LargeCommit Part Machine NodeStates Layout
-    Invitation Acceptance JoiningFiles ImageRequest ImagePart Image
+    Invitation Acceptance JoiningFiles ArchiveRequest ArchivePart Archive
 }
 
 /// The reason why stored bytes can't be read.
@@ -97,6 +97,6 @@ pub fn read<T: Stored>(format: u8, bytes: &[u8]) -> Result<T, Unreadable> {
 /// # Errors
 ///
 /// [`Unreadable::Damaged`] if the bytes aren't a sequence of items.
-pub fn read_items(bytes: &[u8]) -> Result<Vec<v2::ImageItem>, Unreadable> {
+pub fn read_items(bytes: &[u8]) -> Result<Vec<v2::ArchiveItem>, Unreadable> {
     cbor::decode_sequence(bytes).ok_or(Unreadable::Damaged)
 }

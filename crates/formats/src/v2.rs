@@ -14,13 +14,13 @@ use minicbor::{Decode, Encode};
 use strongroom_model::Attributes;
 
 pub use archive::{
-    ApiRecords, ClusterLayout, Image, ImageItem, Installation, NamedBytes, NestedBackup, RawRecord,
+    ApiRecords, Archive, ArchiveItem, ClusterLayout, Installation, NamedBytes, NestedBackup, RawRecord,
 };
 pub use backup::{Backup, BackupHeader, BackupRecord, CountedFailures};
-pub use cluster::{Cluster, Count, FormerKey, FormerKeys, Members, Missed, Slot, State, Version};
+pub use cluster::{Cluster, Count, Members, Missed, PreviousKey, PreviousKeys, Slot, State, Version};
 pub use policy::{HsmType, Mode, Policy, Profile, Quirks, QuorumSettings};
 pub use shared::{
-    Acceptance, Fence, Head, ImagePart, ImageRequest, Invitation, JoiningFile, JoiningFiles, LargeCommit,
+    Acceptance, ArchivePart, ArchiveRequest, Fence, Head, Invitation, JoiningFile, JoiningFiles, LargeCommit,
     Layout, LoggedIn, Machine, MachineLayout, MachineNode, NodeStates, Part, PartWrite, Presence,
 };
 

@@ -98,7 +98,7 @@ fn policies() {
 
 #[test]
 fn quirks_of_format_4_keep_their_numbers() {
-    let usual = Quirks { others: None, ..strongroom_model::Quirks::USUAL.into() };
+    let usual = Quirks { others: None, ..strongroom_model::Quirks::DEFAULT.into() };
     let line = BYTES.lines().find_map(|line| line.strip_prefix("quirks-of-format-4 - "));
     assert_eq!(Some(&*hex(&write(&usual))), line);
     let of_format_3 = strongroom_model::Quirks::from(&quirks(|_| true));
@@ -262,8 +262,8 @@ fn backups() {
 
 #[test]
 fn former_keys_keep_their_bytes() {
-    let key = |byte| vec![FormerKey { key: Blob::from([byte]), replaced: 5 }];
-    let former = FormerKeys { masking: key(1), tickets: key(2), logins: vec![3] };
+    let key = |byte| vec![PreviousKey { key: Blob::from([byte]), replaced: 5 }];
+    let former = PreviousKeys { masking: key(1), tickets: key(2), logins: vec![3] };
     assert_eq!(hex(&write(&former)), "83818241010581824102054103");
 }
 
@@ -280,11 +280,11 @@ fn installation_image_keeps_its_bytes() {
         apis: vec![ApiRecords { name: "a".to_owned(), revision: 2, inventory, records }],
         authorities: named("c", 6),
         files: named("d", 7),
-        backups: vec![NestedBackup { entry: vec![8], image: vec![9] }],
+        backups: vec![NestedBackup { entry: vec![8], archive: vec![9] }],
         aws_address: Some("e".to_owned()),
         missing: vec!["f".to_owned()],
     };
-    let image = Image { clusters: Vec::new(), installation };
+    let image = Archive { clusters: Vec::new(), installation };
     let bytes = "828088f54101818461610281826162038182410441058182616341068182616441078182410841096165816166";
     assert_eq!(hex(&write(&image)), bytes);
     assert_eq!(read(2, &unhex(bytes)), Ok(image));
@@ -301,13 +301,13 @@ fn image_items_keep_their_bytes() {
         failures: Vec::new(),
     };
     let items = vec![
-        ImageItem::Cluster(ClusterLayout::default(), backup),
-        ImageItem::ClusterRecord(BackupRecord { key: vec![3], record: Record::Failures(4) }),
-        ImageItem::Api("b".to_owned()),
-        ImageItem::ApiRecord(RawRecord { key: vec![5], value: vec![6] }),
-        ImageItem::Nested(vec![7]),
-        ImageItem::NestedBytes(vec![8]),
-        ImageItem::Installation(Installation::default()),
+        ArchiveItem::Cluster(ClusterLayout::default(), backup),
+        ArchiveItem::ClusterRecord(BackupRecord { key: vec![3], record: Record::Failures(4) }),
+        ArchiveItem::Api("b".to_owned()),
+        ArchiveItem::ApiRecord(RawRecord { key: vec![5], value: vec![6] }),
+        ArchiveItem::Nested(vec![7]),
+        ArchiveItem::NestedBytes(vec![8]),
+        ArchiveItem::Installation(Installation::default()),
     ];
     let bytes = "8200828460800000866161004101028080820181824103820504820281616282\
                  038182410541068204814107820581410882068188f44080808080f680";
@@ -318,7 +318,7 @@ fn image_items_keep_their_bytes() {
 
 #[test]
 fn unknown_quirk_changes_no_other() {
-    let usual = strongroom_model::Quirks::USUAL;
+    let usual = strongroom_model::Quirks::DEFAULT;
     let mut stored = Quirks::from(usual);
     stored.others.get_or_insert_default().push("of-a-later-version".to_owned());
 

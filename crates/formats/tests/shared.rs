@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 
 use strongroom_formats::v2::{
-    Fence, Head, ImagePart, ImageRequest, LargeCommit, Layout, LoggedIn, Machine, MachineLayout, MachineNode,
-    NodeStates, Part, PartWrite, Presence, Role,
+    ArchivePart, ArchiveRequest, Fence, Head, LargeCommit, Layout, LoggedIn, Machine, MachineLayout,
+    MachineNode, NodeStates, Part, PartWrite, Presence, Role,
 };
 use strongroom_formats::{Stored, read, write};
 
@@ -31,9 +31,9 @@ fn commits() {
 
 #[test]
 fn images() {
-    let request = ImageRequest { id: "backup-a".to_owned(), from: 3 };
+    let request = ArchiveRequest { id: "backup-a".to_owned(), from: 3 };
     check(&request, "82686261636b75702d6103");
-    check(&ImagePart { request, len: 5, content: vec![1, 2] }, "8382686261636b75702d610305420102");
+    check(&ArchivePart { request, len: 5, content: vec![1, 2] }, "8382686261636b75702d610305420102");
 }
 
 #[test]

@@ -22,11 +22,11 @@ pub(crate) struct Connection {
 impl Connection {
     /// Connects to a cluster, and logs in if there is a PIN.
     pub(crate) fn open(config: ClusterConfig, implicit_pin: Option<Blob>) -> Result<Self> {
-        let client = Client::new(config).log_to(process_log::of_client);
+        let client = Client::new(config).log_to(process_log::write_client_message);
         let cluster = client.probe()?;
 
         let options = UserOptions {
-            announces_calls: true,
+            notifies_daemon: true,
             cluster_serial: Some(cluster.serial.clone()),
             shared_gate: None,
         };

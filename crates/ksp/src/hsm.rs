@@ -94,8 +94,8 @@ impl Hsm {
             return Arc::clone(existing);
         }
 
-        let client = Client::new(config).log_to(process_log::of_client);
-        let options = UserOptions { announces_calls: true, ..UserOptions::default() };
+        let client = Client::new(config).log_to(process_log::write_client_message);
+        let options = UserOptions { notifies_daemon: true, ..UserOptions::default() };
         let hsm = Arc::new(Self { user: CryptoUser::new(client, Some(login.clone()), options), login });
         logins.push(Arc::clone(&hsm));
         hsm

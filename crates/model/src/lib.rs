@@ -53,5 +53,5 @@ pub use profile_settings::{
     CLOUDHSM_TOKEN_LABEL, CloudHsmOptions, HsmType, Library, Mode, ProfileSettings, slot_alias,
 };
 pub use quirks::{Quirk, QuirkSwitch, Quirks};
-pub use quorum::{KeyTerms, MtlsEnforcement, Service};
+pub use quorum::{KeyAcl, MtlsEnforcement, Service};
 pub use user::{FIRST_OFFICER, FIRST_USER, Profile, Role, UserName};

@@ -20,7 +20,7 @@ pub const MAX_DATA: usize = 16 * 1024 * 1024;
 pub const MAX_RANDOM: usize = 1024 * 1024;
 /// The maximum number of attribute types that one request can list. A node returns at most [`MAX_TEMPLATE`]
 /// attributes.
-pub const MAX_ASKED: usize = 4096;
+pub const MAX_REQUESTED_ATTRIBUTES: usize = 4096;
 /// The maximum number of handles in one response to a search. The module requests the rest separately.
 pub const MAX_FOUND: usize = 4096;
 /// The maximum length of a cluster's serial number in a request, in bytes. Real serial numbers have 16.

@@ -137,7 +137,7 @@ impl CloudHsmOptions {
     /// Returns the default options for an HSM type and mode. Only `hsm1.medium` is known to require unique
     /// key IDs.
     pub const fn of(hsm: HsmType, mode: Mode) -> Self {
-        Self { hsm, mode, quirks: Quirks::USUAL.with(Quirk::UniqueIds, matches!(hsm, HsmType::Hsm1)) }
+        Self { hsm, mode, quirks: Quirks::DEFAULT.with(Quirk::UniqueIds, matches!(hsm, HsmType::Hsm1)) }
     }
 
     /// Returns the options after a migration to another HSM type or mode. Quirks that the user has changed
@@ -229,7 +229,7 @@ mod tests {
 
         let moved = old.moved_to(HsmType::Hsm2m, Mode::Fips);
 
-        assert_eq!(moved.quirks, Quirks::USUAL.with(Quirk::ZeroIv, false));
+        assert_eq!(moved.quirks, Quirks::DEFAULT.with(Quirk::ZeroIv, false));
         assert_eq!(moved.moved_to(HsmType::Hsm1, Mode::Fips), old);
     }
 

@@ -30,7 +30,7 @@ macro_rules! quirks {
             }
 
             /// Returns whether the quirk is on by default.
-            pub const fn is_usual(self) -> bool {
+            pub const fn is_default(self) -> bool {
                 match self { $(Self::$name => $default,)* }
             }
 
@@ -47,7 +47,7 @@ macro_rules! quirks {
 
         impl Quirks {
             /// The quirks that are on by default.
-            pub const USUAL: Self = Self(0)$(.with(Quirk::$name, $default))*;
+            pub const DEFAULT: Self = Self(0)$(.with(Quirk::$name, $default))*;
         }
     };
 }
@@ -165,11 +165,11 @@ const ON_WITHOUT_BITS: u64 = 0b1_1010_1111_1111;
 impl Quirk {
     /// Returns the error for a call that this quirk's rule rejects. The message says how to disable the rule.
     pub fn refusal(self, code: ReturnCode, reason: impl fmt::Display) -> Error {
-        Error::new(code, format!("{reason}; {}", self.remedy()))
+        Error::new(code, format!("{reason}; {}", self.hint()))
     }
 
     /// Returns a hint that names the `--quirk` option that disables this quirk's rule.
-    pub fn remedy(self) -> String {
+    pub fn hint(self) -> String {
         let state = if self.permits() { "on" } else { "off" };
         format!("a cluster with `--quirk {}={state}` doesn't have this rule", self.word())
     }
@@ -178,7 +178,7 @@ impl Quirk {
 impl Quirks {
     /// Returns the set in which exactly the named quirks are on. Unknown names are ignored.
     pub fn from_words<'a>(names: impl Iterator<Item = &'a str> + Clone) -> Self {
-        let mut quirks = Self::USUAL;
+        let mut quirks = Self::DEFAULT;
         for &quirk in Quirk::ALL {
             let is_on = names.clone().any(|name| name == quirk.word());
             quirks = quirks.with(quirk, is_on);
@@ -225,7 +225,7 @@ impl Quirks {
 
 impl Default for Quirks {
     fn default() -> Self {
-        Self::USUAL
+        Self::DEFAULT
     }
 }
 
@@ -289,13 +289,13 @@ mod tests {
     fn quirks_are_switched_one_by_one() {
         for &quirk in Quirk::ALL {
             assert_eq!(quirk.word().parse(), Ok(quirk));
-            assert_eq!(Quirks::default().has(quirk), quirk.is_usual());
+            assert_eq!(Quirks::default().has(quirk), quirk.is_default());
             for on in [true, false] {
                 let quirks = Quirks::default().with(quirk, on);
                 assert_eq!(quirks.has(quirk), on);
                 let others = Quirk::ALL.iter().filter(|other| **other != quirk);
-                assert!(others.into_iter().all(|other| quirks.has(*other) == other.is_usual()));
-                assert_eq!(quirks.with(quirk, quirk.is_usual()), Quirks::default());
+                assert!(others.into_iter().all(|other| quirks.has(*other) == other.is_default()));
+                assert_eq!(quirks.with(quirk, quirk.is_default()), Quirks::default());
                 assert_eq!(Quirks::from_words(quirks.words().into_iter()), quirks);
             }
         }

@@ -125,7 +125,7 @@ impl FromStr for MtlsEnforcement {
 /// The access control list of a key: the users that share it, and its quorum values. The quorum values can't
 /// change after the key is created.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyTerms {
+pub struct KeyAcl {
     /// The crypto users that the key is shared with.
     #[serde(deserialize_with = "at_most::<{ limits::MAX_USERS }, _, _>")]
     pub share_with: Vec<UserName>,
@@ -136,7 +136,7 @@ pub struct KeyTerms {
     pub use_quorum: u8,
 }
 
-impl KeyTerms {
+impl KeyAcl {
     /// The error message of AWS's cloudhsm-cli for a quorum value of 0 or 1.
     pub const QUORUM_TOO_LOW: &str =
         "The manage key and use key quorum values must be set to a value greater than 1";

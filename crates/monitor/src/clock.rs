@@ -27,7 +27,7 @@ impl Moment {
 
     /// Converts an instant to a moment. An instant before the process's first moment maps to that first
     /// moment.
-    pub fn of(instant: Instant) -> Self {
+    pub fn from_instant(instant: Instant) -> Self {
         Self(instant.saturating_duration_since(*ORIGIN))
     }
 

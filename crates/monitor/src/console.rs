@@ -130,7 +130,7 @@ impl ConsoleHandler {
             Ok(value) => json_response(200, &value),
             Err(SourceError::Missing(message)) => error_response(404, &message),
             Err(SourceError::Failed(message)) => error_response(400, &message),
-            Err(SourceError::Mistake { message, line, column }) => {
+            Err(SourceError::InvalidPlan { message, line, column }) => {
                 json_response(400, &json!({ "message": message, "line": line, "column": column }))
             }
         }
@@ -188,7 +188,7 @@ fn error_response(status: u16, message: &str) -> HttpResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Figures;
+    use crate::DaemonMetrics;
 
     struct EmptySource;
 
@@ -205,8 +205,8 @@ mod tests {
             Ok(())
         }
 
-        fn figures(&self) -> Figures {
-            Figures::default()
+        fn metrics(&self) -> DaemonMetrics {
+            DaemonMetrics::default()
         }
     }
 

@@ -16,10 +16,10 @@ use serde_json::Value;
 
 pub use clock::{Clock, Epoch, Moment};
 pub use console::Console;
-pub use metrics::Metrics;
+pub use metrics::MetricsServer;
 pub use metrics::snapshot::*;
-pub use request::{Action, Part, Search, SourceError, short, short_reason};
-pub use timeline::{CallFilter, Errors, ListedCall, Mark, MarkKind, Recent, Timeline, Totals};
+pub use request::{Action, Part, Search, SourceError};
+pub use timeline::{CallFilter, ErrorGroup, ListedCall, Mark, MarkKind, RecentTotals, Timeline, Totals};
 
 /// The interface through which the console and the metrics server read the daemon's state and act on it.
 pub trait Source: Send + Sync + 'static {
@@ -46,5 +46,5 @@ pub trait Source: Send + Sync + 'static {
     fn act(&self, cluster: &str, action: Action) -> Result<(), SourceError>;
 
     /// Returns the current values of all metrics.
-    fn figures(&self) -> Figures;
+    fn metrics(&self) -> DaemonMetrics;
 }

@@ -8,11 +8,6 @@ use strongroom_model::{Handle, NodeId};
 
 use crate::timeline::{CallFilter, RETENTION_SECONDS};
 
-/// The maximum length of a user-supplied string in a list, in characters. A label can have thousands.
-const MAX_TEXT_CHARS: usize = 200;
-/// The maximum length of the reason for a failed call, in characters. Reasons get more space than other
-/// strings, because their last part tells the user what to do.
-const MAX_REASON_CHARS: usize = 400;
 /// The number of rows in a list if the request has no `limit` parameter.
 const DEFAULT_LIMIT: usize = 100;
 /// The maximum value of the `limit` parameter.
@@ -86,7 +81,7 @@ pub enum SourceError {
     /// The request is invalid, or the daemon failed to execute it.
     Failed(String),
     /// A fault plan has an error, which the page's editor highlights.
-    Mistake {
+    InvalidPlan {
         /// The description of the error.
         message: String,
         /// The line of the error, starting at 1.
@@ -189,21 +184,4 @@ fn parse_handle(text: &str) -> Option<Handle> {
         None => text.parse(),
     };
     number.ok().map(Handle)
-}
-
-/// Shortens a user-supplied string, such as a label, to a length that fits into a list or a message.
-pub fn short(text: &str) -> String {
-    truncate_with_ellipsis(text, MAX_TEXT_CHARS)
-}
-
-/// Shortens the reason for a failed call, which can be long because it may quote a user-supplied string.
-pub fn short_reason(reason: &str) -> String {
-    truncate_with_ellipsis(reason, MAX_REASON_CHARS)
-}
-
-fn truncate_with_ellipsis(text: &str, max_chars: usize) -> String {
-    match text.char_indices().nth(max_chars) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
 }

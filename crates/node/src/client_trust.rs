@@ -121,7 +121,7 @@ impl Caller<'_> {
     /// Checks the officers' approval, applies `update` to a copy of the settings, and commits the result.
     fn update_trust<T>(&self, update: impl Fn(&mut ClientTrust) -> Result<T>) -> Result<T> {
         self.check_policy_not_stale()?;
-        self.node.cluster_handle.must_not_be_stale(&[RecordKey::ClientTrust])?;
+        self.node.cluster_handle.check_not_stale(&[RecordKey::ClientTrust])?;
 
         self.commit(|replica| {
             let approval = self.check_officer_approval(replica, Service::Cluster)?;

@@ -31,4 +31,4 @@ pub use objects::stored_object::StoredObject;
 pub use overview::UserOverview;
 pub use requests::connection::Connection;
 pub use sessions::occupancy::Occupancy;
-pub use users::{PasswordLimits, check_name};
+pub use users::{PasswordLengthError, PasswordLimits, check_name};

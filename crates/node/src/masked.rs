@@ -120,7 +120,7 @@ impl Caller<'_> {
         destination: String,
     ) -> Result<Response> {
         self.check_policy_not_stale()?;
-        self.node.cluster_handle.must_not_be_stale(&[RecordKey::User(role, name.clone())])?;
+        self.node.cluster_handle.check_not_stale(&[RecordKey::User(role, name.clone())])?;
 
         let content = {
             let replica = self.node.replica.read();
@@ -205,14 +205,14 @@ impl Caller<'_> {
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
         }
 
-        let mut acl = key.terms.clone();
+        let mut acl = key.acl.clone();
         acl.share_with.retain(|name| {
             replica.user(Role::CryptoUser, name).is_some_and(|user| user.value.id == ids.get(name).copied())
         });
 
         if !has_enough_approvers(&acl) {
             let needed = max_quorum(&acl);
-            let missing = key.terms.share_with.iter().filter(|user| !acl.share_with.contains(user));
+            let missing = key.acl.share_with.iter().filter(|user| !acl.share_with.contains(user));
             let missing = missing.map(UserName::as_str).collect::<Vec<_>>().join(", ");
             let message = format!(
                 "the key needs {needed} approvals, and too few of its users are in this cluster, which lacks \

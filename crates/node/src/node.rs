@@ -288,14 +288,14 @@ impl Node {
     /// this node's latest revision.
     pub(crate) fn wait_for_replication(&self, revision: Revision) {
         // The common case needs no lock on the replica.
-        let synced = self.cluster_handle.settled();
+        let synced = self.cluster_handle.synced_revision();
         if revision <= synced {
             return;
         }
 
         let revision = revision.min(self.revision());
         if revision > synced {
-            self.cluster_handle.settle(revision);
+            self.cluster_handle.sync(revision);
         }
     }
 
@@ -313,7 +313,7 @@ impl Node {
     /// # Errors
     ///
     /// Fails if [`AuditSink::write`] fails.
-    pub fn record_to(&self, sink: Arc<dyn AuditSink>, new_log: Option<Beginning>) -> Result<()> {
+    pub fn start_audit_log(&self, sink: Arc<dyn AuditSink>, new_log: Option<Beginning>) -> Result<()> {
         let events = new_log.map(|kind| audit::beginning(kind, &self.replica.read())).unwrap_or_default();
         if !self.journal.start(sink) {
             return Ok(());
@@ -326,7 +326,7 @@ impl Node {
     /// # Errors
     ///
     /// Fails if [`AuditSink::write`] fails.
-    pub fn end_record(&self) -> Result<()> {
+    pub fn end_audit_log(&self) -> Result<()> {
         self.journal.write(&[audit::end()])
     }
 

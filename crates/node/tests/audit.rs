@@ -51,7 +51,7 @@ impl Log {
 
 fn recorded(world: &World) -> Arc<Log> {
     let log = Arc::new(Log::default());
-    world.node.record_to(Arc::<Log>::clone(&log), None).unwrap();
+    world.node.start_audit_log(Arc::<Log>::clone(&log), None).unwrap();
     log
 }
 
@@ -63,7 +63,7 @@ fn login(role: Role, name: &str, password: &str) -> Login {
 fn a_log_begins_like_cloudhsms() {
     let world = world(Profile::Standard);
     let log = Arc::new(Log::default());
-    world.node.record_to(Arc::<Log>::clone(&log), Some(Beginning::First)).unwrap();
+    world.node.start_audit_log(Arc::<Log>::clone(&log), Some(Beginning::First)).unwrap();
     let events = log.take();
     let names: Vec<_> = events.iter().map(|event| event.opcode.name).collect();
     assert_eq!(

@@ -100,7 +100,7 @@ fn quorum_values_are_checked_when_a_key_is_made() {
         let all = ["ben", "cyd", "dan"];
         for (manage, using) in [(0, 0), (1, 1), (0, 1), (2, 2), (3, 2), (4, 4)] {
             let key = made(&mut ann, terms(&all, manage, using), aes(on_token()));
-            let terms = ownership(&mut ann, key).terms;
+            let terms = ownership(&mut ann, key).acl;
             assert_eq!((terms.manage_quorum, terms.use_quorum), (manage, using));
         }
         for (sharees, manage, using) in
@@ -152,10 +152,10 @@ fn only_requests_that_create_keys_accept_terms() {
     let mut keys = vec![private.handle];
     keys.extend([aes(on_token()), unwrap, create].map(|request| made(&mut ann, wanted(), request)));
     for key in keys {
-        assert_eq!(ownership(&mut ann, key).terms, wanted().terms);
+        assert_eq!(ownership(&mut ann, key).acl, wanted().acl);
         assert!(world.person("ben").ask(Request::Object { handle: key }).is_ok());
     }
-    assert!(ownership(&mut ann, public.handle).terms.is_empty());
+    assert!(ownership(&mut ann, public.handle).acl.is_empty());
     assert!(world.person("dan").ask(Request::Object { handle: public.handle }).is_ok());
 
     let public_key = on_token().with(A::CLASS, ck::CKO_PUBLIC_KEY).with(A::KEY_TYPE, ck::CKK_EC);
@@ -180,7 +180,7 @@ fn only_requests_that_create_keys_accept_terms() {
         let message = "this request takes no users to share with and no quorum values: set them when you generate, unwrap or import the key";
         refused(ann.ask_with(wanted(), request), ReturnCode::ARGUMENTS_BAD, message);
     }
-    assert!(ownership(&mut ann, open).terms.is_empty());
+    assert!(ownership(&mut ann, open).acl.is_empty());
 }
 
 /// Each use needs its own approval, because a token can be used once.
@@ -371,7 +371,7 @@ fn nothing_gets_round_a_keys_quorum() {
     ann.ask(share(key, "cyd", false)).unwrap();
     assert_eq!(ann.code(Request::Persist { handle: key }), ReturnCode::OK, "which changes nothing");
     let now = ownership(&mut ben, key);
-    assert_eq!((now.owner, now.terms), (Some("ann".parse().unwrap()), terms(&["ben", "dan"], 0, 3).terms));
+    assert_eq!((now.owner, now.acl), (Some("ann".parse().unwrap()), terms(&["ben", "dan"], 0, 3).acl));
 }
 
 /// A derived key has the quorum values and users of its base key, and can't be a session key (docs/reference/attacks.md, A32).
@@ -396,10 +396,7 @@ fn keys_derived_from_a_quorum_protected_key_are_protected_too() {
     assert_eq!(refusal.code, ReturnCode::ACTION_PROHIBITED);
     let derived = made(&mut ben, approved, derive(true));
     let whose = ownership(&mut ann, derived);
-    assert_eq!(
-        (whose.owner, whose.terms),
-        (Some("ben".parse().unwrap()), terms(&["ann", "cyd"], 2, 3).terms)
-    );
+    assert_eq!((whose.owner, whose.acl), (Some("ben".parse().unwrap()), terms(&["ann", "cyd"], 2, 3).acl));
     assert_eq!(ben.attribute(derived, A::VALUE), AttributeResult::Sensitive);
     unapproved(ben.ask(encrypt(derived)), UNAPPROVED);
     let approved = ben.approved_for(Service::KeyUsage, derived, &by);
@@ -427,7 +424,7 @@ fn a_quorum_protected_key_is_wrapped_or_derived_only_with_approval() {
         let refusal = ann.ask_with(approved.clone(), join(base, other, false)).unwrap_err();
         assert_eq!(refusal.code, ReturnCode::ACTION_PROHIBITED);
         let derived = made(&mut ann, approved, join(base, other, true));
-        assert_eq!(ownership(&mut ann, derived).terms, terms(&["ben", "cyd"], 2, 3).terms);
+        assert_eq!(ownership(&mut ann, derived).acl, terms(&["ben", "cyd"], 2, 3).acl);
         assert_eq!(ann.attribute(derived, A::VALUE), AttributeResult::Sensitive);
     }
     assert!(ann.ask(join(free, free, true)).is_ok());

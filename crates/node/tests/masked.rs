@@ -59,7 +59,7 @@ fn a_key_comes_as_it_is_with_owner_sharing_and_quorum() {
             assert_eq!(there.attribute(came.handle, attribute), ann.attribute(made.handle, attribute));
         }
         let owned = |client: &mut Client, handle| match client.ask(Request::Ownership { handle }) {
-            Ok(Response::Ownership(Ownership { owner, terms })) => (owner, terms),
+            Ok(Response::Ownership(Ownership { owner, acl })) => (owner, acl),
             other => panic!("{other:?}"),
         };
         assert_eq!(owned(&mut there, came.handle), owned(&mut ann, made.handle));
@@ -334,7 +334,7 @@ fn deleted_users_and_their_namesakes_get_no_share() {
     let key = shared_key(&mut ann, &["ben", "cyd", "dan"], 0);
     let handle = there.object(insert(&ann.bytes(extract(key, CLONE)))).handle;
     let ownership = there.ask(Request::Ownership { handle }).unwrap().into_ownership().unwrap();
-    assert_eq!(ownership.terms.share_with, ["dan".parse().unwrap()]);
+    assert_eq!(ownership.acl.share_with, ["dan".parse().unwrap()]);
 
     let protected = shared_key(&mut ann, &["ben", "cyd", "dan"], 3);
     let (_, message) = refusal(&mut there, insert(&ann.bytes(extract(protected, CLONE))));

@@ -92,7 +92,7 @@ impl Error {
             && !printed.contains(&self.message)
         {
             printed.push(self.message.clone());
-            process_log::tell_user(format_args!("{}", self.message));
+            process_log::report_to_user(format_args!("{}", self.message));
         }
     }
 }

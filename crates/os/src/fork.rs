@@ -43,7 +43,7 @@ impl ForkDetector {
 
     /// Records a fork; call this from the child's fork handler. It covers systems that accept
     /// `MADV_WIPEONFORK` but don't wipe the page.
-    pub fn note_fork(&self) {
+    pub fn record_fork(&self) {
         // An earlier fork handler may have called the library, which then created this detector in the child.
         if let Some(mark) = self.mark
             && process_id() != self.pid

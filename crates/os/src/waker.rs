@@ -84,7 +84,7 @@ impl GroupWaker {
 
 impl WaiterSet {
     /// Returns the union of two sets.
-    pub const fn and(self, other: Self) -> Self {
+    pub const fn union(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 

@@ -224,9 +224,9 @@ fn has_name(info: &CK_TOKEN_INFO, name: &str) -> bool {
 
 /// Returns whether the answers so far came from another manufacturer, model or firmware version.
 fn is_other_device(answers: &Answers, info: &CK_TOKEN_INFO) -> bool {
-    questions::identity(info)
-        .iter()
-        .any(|(word, actual)| answers.get(Subject::Token, *word).is_some_and(|recorded| recorded != actual))
+    questions::identity(info).iter().any(|(keyword, actual)| {
+        answers.get(Subject::Token, *keyword).is_some_and(|recorded| recorded != actual)
+    })
 }
 
 fn describe_token(info: &CK_TOKEN_INFO) -> TokenDescription {

@@ -4,13 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_crypto::x509::{CertificateOrder, Issuer, Usage};
+use strongroom_crypto::x509::{CertificateTemplate, Issuer, Usage};
 use strongroom_crypto::{KeyPair, generate_pair, generate_parameters, generate_secret, random};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, KeyType, MECHANISMS, Mechanism, MechanismType, ObjectClass, Value,
     ck, hex, unhex, without_leading_zeros,
 };
-use strongroom_twin::{Curve, Kind, Measure, Origin, Question, Word, point};
+use strongroom_twin::{Curve, Keyword, Kind, Measure, Origin, Question, point};
 
 use crate::label_prefix;
 
@@ -92,7 +92,7 @@ pub(crate) fn merged(base: &Attributes, overrides: &Attributes) -> Attributes {
 }
 
 /// Returns a copy of `attributes` in which `CKA_EC_POINT`, if present, has the given form.
-pub(crate) fn with_point_as(attributes: &Attributes, form: Word) -> Attributes {
+pub(crate) fn with_point_as(attributes: &Attributes, form: Keyword) -> Attributes {
     match attributes.bytes(A::EC_POINT) {
         Some(given) => attributes.clone().with(A::EC_POINT, point::convert(given, form)),
         None => attributes.clone(),
@@ -235,7 +235,7 @@ impl Material {
 
         let subject = &format!("CN={}", self.name);
         let key = &self.pair(KeyType::Rsa, Question::Size(2048))?.key;
-        let order = CertificateOrder {
+        let order = CertificateTemplate {
             subject,
             public_key_info: &key.public_key_info().ok()?,
             usage: Usage::Client,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, KeyType, Mechanism, ObjectClass, ReturnCode, Value,
 };
-use strongroom_twin::{Answer, Kind, Origin, Question, Storage, Subject, Word, point};
+use strongroom_twin::{Answer, Keyword, Kind, Origin, Question, Storage, Subject, point};
 
 use crate::ffi::{CkResult, Creation};
 use crate::material::{merged, sizes, with_point_as};
@@ -107,7 +107,7 @@ impl Prober<'_> {
     pub(crate) fn recipe(&mut self, origin: Origin, kind: Kind) -> Option<Recipe> {
         let kinds = origin.kinds(kind);
         let position = kinds.iter().position(|half| *half == kind)?;
-        if self.answers.refuses(Subject::Template(Storage::Any, origin, kind), Question::PLAIN) {
+        if self.answers.rejects(Subject::Template(Storage::Any, origin, kind), Question::PLAIN) {
             return None;
         }
 
@@ -127,7 +127,7 @@ impl Prober<'_> {
         let first_kind = recipe.origin.kinds(recipe.kind)[0];
         let first_template = &recipe.templates[0];
 
-        let point_form = first_template.bytes(A::EC_POINT).map_or(Word::DerPoint, point::form);
+        let point_form = first_template.bytes(A::EC_POINT).map_or(Keyword::DerPoint, point::form);
         let content = self.material.content(recipe.origin, first_kind, Some(size))?;
 
         let mut resized = recipe.clone();
@@ -250,7 +250,7 @@ impl Prober<'_> {
             let templates: Vec<_> =
                 halves.map(|half| self.build_template(origin, half, size, extra)).collect();
 
-            for form in [Word::DerPoint, Word::RawPoint] {
+            for form in [Keyword::DerPoint, Keyword::RawPoint] {
                 candidates.push(templates.iter().map(|template| with_point_as(template, form)).collect());
             }
         }

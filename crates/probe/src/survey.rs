@@ -1,7 +1,7 @@
 //! The read-only probe. It never opens or receives a session, so it can't create, use or change an object.
 
 use strongroom_model::ReturnCode;
-use strongroom_twin::{Answer, Question, Subject, Word};
+use strongroom_twin::{Answer, Keyword, Question, Subject};
 
 use crate::ProbeError;
 use crate::child::Channel;
@@ -12,8 +12,8 @@ use crate::questions::{mechanism_answer, module_properties, token_properties};
 pub(crate) fn run(channel: &Channel, token: Token<'_>) -> Result<(), ProbeError> {
     channel.send_step("the token's description");
     let info = token.info().map_err(ProbeError::in_call("C_GetTokenInfo"))?;
-    for (word, answer) in token_properties(&info).into_iter().chain(module_properties(token)) {
-        channel.send_answer(Subject::Token, word.into(), &answer);
+    for (keyword, answer) in token_properties(&info).into_iter().chain(module_properties(token)) {
+        channel.send_answer(Subject::Token, keyword.into(), &answer);
     }
 
     channel.send_step("the list of mechanisms");
@@ -22,7 +22,7 @@ pub(crate) fn run(channel: &Channel, token: Token<'_>) -> Result<(), ProbeError>
         channel.send_answer(Subject::Mechanisms, Question::Mechanism(mechanism), &answer);
     }
 
-    let unlisted = Answer::Refused(ReturnCode::MECHANISM_INVALID);
-    channel.send_answer(Subject::Mechanisms, Word::Others.into(), &unlisted);
+    let unlisted = Answer::Rejected(ReturnCode::MECHANISM_INVALID);
+    channel.send_answer(Subject::Mechanisms, Keyword::Others.into(), &unlisted);
     Ok(())
 }

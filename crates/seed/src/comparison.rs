@@ -13,7 +13,7 @@ use crate::flags::FLAGS;
 pub struct StoredObject {
     /// The object's handle, class, key type and size.
     pub info: ObjectInfo,
-    /// The object's values for [`Self::wanted_attributes`], as far as it has these attributes.
+    /// The object's values for [`Self::compared_attributes`], as far as it has these attributes.
     pub attributes: Attributes,
     /// Whether the object's `CKA_CHECK_VALUE` equals [`Entry::check_value`].
     pub has_check_value: bool,
@@ -33,7 +33,7 @@ pub struct Comparison {
 
 impl StoredObject {
     /// Returns the attributes that [`Entry::compare`] needs from an object of a class. None is secret.
-    pub fn wanted_attributes(class: ObjectClass) -> Vec<A> {
+    pub fn compared_attributes(class: ObjectClass) -> Vec<A> {
         let identity: &[A] = match class {
             ObjectClass::Certificate => &[A::ID, A::VALUE],
             _ => &[A::ID, A::PUBLIC_HALF, A::EC_PARAMS],

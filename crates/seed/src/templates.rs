@@ -1,6 +1,6 @@
 //! Builds the PKCS#11 templates from which an entry's objects are created.
 
-use strongroom_crypto::x509::{Certificate, CertificateOrder, Issuer, Usage};
+use strongroom_crypto::x509::{Certificate, CertificateTemplate, Issuer, Usage};
 use strongroom_model::ObjectClass::{self, PrivateKey, PublicKey, SecretKey};
 use strongroom_model::{AttributeType as A, Attributes, KeyType, Profile, Result};
 
@@ -111,7 +111,7 @@ fn issue_self_signed(
     public_key_info: &[u8],
     now: u64,
 ) -> Result<Certificate> {
-    let order = CertificateOrder {
+    let order = CertificateTemplate {
         subject,
         public_key_info,
         usage: Usage::Any,

@@ -46,7 +46,7 @@ impl TokenDirectory {
         let path = tokendir.join([0..8, 8..12, 12..16, 16..20, 20..32].map(|group| &digits[group]).join("-"));
         let serial = std::array::from_fn(|index| digits.as_bytes()[16 + index]);
 
-        os_files::create_folder(&path, 0o777 & !umask)?;
+        os_files::create_directory(&path, 0o777 & !umask)?;
         Ok((Self(path), serial))
     }
 
@@ -115,7 +115,7 @@ impl TokenDirectory {
     }
 
     /// Returns whether the token was written by SoftHSM rather than created by Strongroom.
-    pub fn is_of_softhsm(&self) -> bool {
+    pub fn is_written_by_softhsm(&self) -> bool {
         match self.read_token_attributes() {
             Ok(attributes) => attributes.is_some_and(|attributes| attributes.contains(OFFICER_KEY)),
             // The header is corrupt, or SoftHSM is still writing it, so only the other files can decide.
@@ -144,7 +144,7 @@ impl TokenDirectory {
     /// A user without write access gets a separate daemon. So does every user of a token that SoftHSM wrote,
     /// because the daemon of such a token learns the PIN.
     pub fn has_shared_daemon(&self) -> bool {
-        self.is_writable() && !self.is_of_softhsm()
+        self.is_writable() && !self.is_written_by_softhsm()
     }
 
     /// Reads the token's header, including the changes that Strongroom has made to a header of SoftHSM.
@@ -309,7 +309,7 @@ mod tests {
             TokenDirectory::list(tokens.path(), |error| errors.push(error)).unwrap(),
             [(whole, header)]
         );
-        assert!(matches!(&errors[..], [TokenError::Damaged { path, .. }] if path == damaged.path()));
+        assert!(matches!(&errors[..], [TokenError::Corrupt { path, .. }] if path == damaged.path()));
     }
 
     const HEADER: Header = Header { label: [b'a'; 32], serial: [b'1'; 16], flags: 0b001 };

@@ -37,7 +37,7 @@ pub enum TokenError {
     UnfinishedTransaction(PathBuf),
     /// A file's content isn't in SoftHSM's format.
     #[error("{} is damaged: {problem}. Restore the token from a copy", path.display())]
-    Damaged {
+    Corrupt {
         /// The corrupt file, or the directory of the corrupt token.
         path: PathBuf,
         /// How the content violates the format.
@@ -59,7 +59,7 @@ pub enum TokenError {
 
 /// The way in which a token, a file or an object violates SoftHSM's format.
 ///
-/// The message is a clause that follows the name of the corrupt item, as in [`TokenError::Damaged`].
+/// The message is a clause that follows the name of the corrupt item, as in [`TokenError::Corrupt`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "the message of each variant describes it")]
 pub enum FormatError {
@@ -99,6 +99,6 @@ impl TokenError {
 
     /// Creates the error for a corrupt file or token directory.
     pub fn corrupt(path: &Path, problem: FormatError) -> Self {
-        Self::Damaged { path: path.to_owned(), problem }
+        Self::Corrupt { path: path.to_owned(), problem }
     }
 }

@@ -96,7 +96,7 @@ fn read_object_once(path: &Path, limit: usize) -> Result<Attributes, TokenError>
 fn is_being_written(path: &Path, result: &Result<Attributes, TokenError>) -> bool {
     match result {
         Ok(attributes) => attributes.is_empty() && was_just_modified(path),
-        Err(TokenError::Damaged { .. }) => was_just_modified(path),
+        Err(TokenError::Corrupt { .. }) => was_just_modified(path),
         Err(error) => matches!(error, TokenError::InUse(_)),
     }
 }

@@ -11,10 +11,10 @@ use strongroom_wire::token_gate::SOCKET;
 
 /// The directory that contains the home directories. `TMPDIR` is ignored, because all processes that use a
 /// token must arrive at the same path.
-pub const FOLDER: &str = "/tmp";
-/// The directory that is used if [`FOLDER`] is full or read-only. `/tmp` is often on the same disk as the
-/// tokens, so both fill up together.
-pub const SPARE_FOLDER: &str = strongroom_os::places::SHARED_MEMORY;
+pub const BASE_DIRECTORY: &str = "/tmp";
+/// The directory that is used if [`BASE_DIRECTORY`] is full or read-only. `/tmp` is often on the same disk as
+/// the tokens, so both fill up together.
+pub const FALLBACK_BASE_DIRECTORY: &str = strongroom_os::places::SHARED_MEMORY;
 /// The free disk space that a daemon needs to start, in bytes.
 const MIN_FREE_SPACE: u64 = 1024 * 1024;
 const NAME_PREFIX: &str = "strongroom-token-";
@@ -29,7 +29,7 @@ const MAX_NAMES: usize = 4;
 pub(crate) fn preferred_path(token_directory: Identity, slot: u64, sole_user: Option<User>) -> PathBuf {
     let Identity { device, inode } = token_directory;
     let user = sole_user.map(|user| format!("{USER_SEPARATOR}{}", user.name())).unwrap_or_default();
-    Path::new(FOLDER).join(format!("{NAME_PREFIX}{device:x}-{inode:x}-{slot:x}{user}"))
+    Path::new(BASE_DIRECTORY).join(format!("{NAME_PREFIX}{device:x}-{inode:x}-{slot:x}{user}"))
 }
 
 /// Returns the home directory of a token's running daemon. If no daemon runs, returns the first path that the
@@ -59,7 +59,8 @@ pub fn has_daemon(home: &Path) -> bool {
 
 /// Extracts the token's slot ID from the path of a home directory. Returns `None` for any other path.
 pub fn slot_of(home: &Path) -> Option<u64> {
-    let name = home.strip_prefix(FOLDER).or_else(|_| home.strip_prefix(SPARE_FOLDER)).ok()?;
+    let name =
+        home.strip_prefix(BASE_DIRECTORY).or_else(|_| home.strip_prefix(FALLBACK_BASE_DIRECTORY)).ok()?;
     let name = name.to_str()?.strip_prefix(NAME_PREFIX)?;
     let name = strip_numeric_suffix(name, ".");
     let name = strip_numeric_suffix(name, USER_SEPARATOR);
@@ -77,7 +78,7 @@ pub fn is_home(path: &Path) -> bool {
 /// Returns all paths that a home directory can have, in the order of preference.
 fn alternative_paths(home: &Path) -> Vec<PathBuf> {
     let mut paths = Vec::new();
-    for directory in [FOLDER, SPARE_FOLDER] {
+    for directory in [BASE_DIRECTORY, FALLBACK_BASE_DIRECTORY] {
         let unnumbered = Path::new(directory).join(home.file_stem().unwrap_or_default());
         paths.push(unnumbered.clone());
         paths.extend((1..MAX_NAMES).map(|number| unnumbered.with_extension(number.to_string())));
@@ -111,7 +112,7 @@ mod tests {
 
     #[test]
     fn only_exact_names_are_home_directories() {
-        let slot = |name| slot_of(&Path::new(FOLDER).join(format!("{NAME_PREFIX}{name}")));
+        let slot = |name| slot_of(&Path::new(BASE_DIRECTORY).join(format!("{NAME_PREFIX}{name}")));
 
         for name in ["fe00-1a-7f", "fe00-1a-7f.3", "fe00-1a-7f-r1000", "fe00-1a-7f-r0.1"] {
             assert_eq!(slot(name), Some(0x7f), "{name}");

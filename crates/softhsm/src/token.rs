@@ -45,7 +45,7 @@ pub struct Object {
     /// created the object.
     pub attributes: Attributes,
     /// How the object is corrupt, or `None` if it's intact.
-    pub damage: Option<FormatError>,
+    pub corruption: Option<FormatError>,
 }
 
 /// The result of reading all tokens in a directory.
@@ -148,14 +148,14 @@ impl Token {
         let mut objects = Vec::new();
         for (name, attributes) in &self.objects {
             objects.push(match decrypt_object(&key, attributes) {
-                Ok(attributes) => Object { name: name.clone(), attributes, damage: None },
+                Ok(attributes) => Object { name: name.clone(), attributes, corruption: None },
                 Err(problem) => Object::corrupt(name, problem),
             });
         }
 
         for (name, error) in &self.unreadable {
             match error {
-                TokenError::Damaged { problem, .. } => objects.push(Object::corrupt(name, problem.clone())),
+                TokenError::Corrupt { problem, .. } => objects.push(Object::corrupt(name, problem.clone())),
                 error => return Err(TokenError::UnreadableObject(error.to_string())),
             }
         }
@@ -285,7 +285,7 @@ impl fmt::Debug for Token {
 
 impl Object {
     fn corrupt(name: &str, problem: FormatError) -> Self {
-        Self { name: name.to_owned(), attributes: Attributes::new(), damage: Some(problem) }
+        Self { name: name.to_owned(), attributes: Attributes::new(), corruption: Some(problem) }
     }
 }
 
@@ -416,7 +416,7 @@ mod tests {
         assert!(token.unreadable().eq(["c.object"]));
         let objects = token.open(b"1234").unwrap();
         let problems: Vec<_> =
-            objects.iter().map(|object| object.damage.as_ref().map(ToString::to_string)).collect();
+            objects.iter().map(|object| object.corruption.as_ref().map(ToString::to_string)).collect();
         assert_eq!(
             problems,
             [Some("its CKA_LABEL can't be decrypted".into()), None, Some("it ends too early".into())]
@@ -447,6 +447,6 @@ mod tests {
         let token = read(directory.path()).unwrap().tokens.remove(0);
         assert!(matches!(token.open(b"4321"), Err(TokenError::WrongPin(_))));
         fs::remove_file(directory.path().join(TOKEN_FILE)).unwrap();
-        assert!(matches!(read(directory.path()), Err(TokenError::Damaged { .. })));
+        assert!(matches!(read(directory.path()), Err(TokenError::Corrupt { .. })));
     }
 }

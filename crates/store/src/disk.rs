@@ -4,7 +4,7 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use strongroom_os::files::{self, PRIVATE_FOLDER};
+use strongroom_os::files::{self, PRIVATE_DIRECTORY};
 
 use crate::StoreError;
 
@@ -32,7 +32,7 @@ pub(crate) fn create_dir(dir: &Path) -> Result<(), StoreError> {
     };
     create_dir(parent)?;
 
-    if let Err(error) = files::create_folder(dir, PRIVATE_FOLDER)
+    if let Err(error) = files::create_directory(dir, PRIVATE_DIRECTORY)
         && error.kind() != io::ErrorKind::AlreadyExists
     {
         return Err(StoreError::io("create", dir, error));
@@ -42,7 +42,7 @@ pub(crate) fn create_dir(dir: &Path) -> Result<(), StoreError> {
 
 /// Flushes a directory, so that its entries survive a power cut.
 pub(crate) fn sync_dir(dir: &Path) -> Result<(), StoreError> {
-    files::flush_folder(dir).map_err(|error| StoreError::io("flush", dir, error))
+    files::flush_directory(dir).map_err(|error| StoreError::io("flush", dir, error))
 }
 
 /// Locks the store until the returned file is closed.

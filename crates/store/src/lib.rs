@@ -26,7 +26,9 @@ pub use error::{StoreError, StoreErrorKind};
 pub use etcd::{Commit, Events, SharedStore};
 pub use file_store::FileStore;
 pub use follower::StoreFollower;
-pub use memory::{Fault, MemoryStore};
+#[cfg(any(test, feature = "testing"))]
+pub use memory::Fault;
+pub use memory::MemoryStore;
 pub use records::{Attempt, Export, Exportable, RecordSet, Records, RecordsError};
 pub use sled_store::{Accepted, SledStore, StoreWatch};
 pub use write_set::check_size;

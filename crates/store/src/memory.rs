@@ -1,10 +1,12 @@
 //! A store that keeps its records in memory.
 
+#[cfg(any(test, feature = "testing"))]
 mod faults;
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+#[cfg(any(test, feature = "testing"))]
 pub use self::faults::Fault;
 use crate::write_set::{WriteSet, validate_commit};
 use crate::{Revision, Snapshot, Store, StoreError, Write};
@@ -12,7 +14,7 @@ use crate::{Revision, Snapshot, Store, StoreError, Write};
 /// A store in memory, with the same revisions and limits as [`SledStore`](crate::SledStore).
 ///
 /// The daemon uses it for tokens whose durable state is kept elsewhere, such as in SoftHSM's files. Tests
-/// also use it in place of a disk, and can make its commits fail.
+/// also use it in place of a disk, and can make its commits fail with the `testing` feature.
 #[derive(Debug, Default)]
 pub struct MemoryStore {
     inner: Mutex<Inner>,
@@ -22,6 +24,7 @@ pub struct MemoryStore {
 struct Inner {
     revision: Revision,
     records: BTreeMap<Vec<u8>, Vec<u8>>,
+    #[cfg(any(test, feature = "testing"))]
     faults: faults::Faults,
 }
 
@@ -32,14 +35,14 @@ impl MemoryStore {
     }
 
     /// Creates a store with the records and the revision of `snapshot`.
-    pub fn holding(snapshot: Snapshot) -> Self {
-        let store = Self::new();
-        {
-            let mut inner = store.lock();
-            inner.revision = snapshot.revision;
-            inner.records = snapshot.records.into_iter().collect();
-        }
-        store
+    pub fn from_snapshot(snapshot: Snapshot) -> Self {
+        let inner = Inner {
+            revision: snapshot.revision,
+            records: snapshot.records.into_iter().collect(),
+            #[cfg(any(test, feature = "testing"))]
+            faults: faults::Faults::default(),
+        };
+        Self { inner: Mutex::new(inner) }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -51,6 +54,7 @@ impl MemoryStore {
 impl Store for MemoryStore {
     fn load(&self) -> Result<Snapshot, StoreError> {
         let inner = self.lock();
+        #[cfg(any(test, feature = "testing"))]
         inner.faults.check_not_poisoned()?;
 
         let records = inner.records.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
@@ -59,6 +63,7 @@ impl Store for MemoryStore {
 
     fn commit(&self, base: Revision, changes: &[Vec<Write>]) -> Result<Revision, StoreError> {
         let mut inner = self.lock();
+        #[cfg(any(test, feature = "testing"))]
         inner.faults.check_not_poisoned()?;
 
         let write_set = validate_commit(base, inner.revision, changes)?;
@@ -67,6 +72,7 @@ impl Store for MemoryStore {
         }
 
         let revision = base + changes.len() as u64;
+        #[cfg(any(test, feature = "testing"))]
         inner.inject_fault(&write_set, revision)?;
         inner.apply(&write_set, revision);
         Ok(revision)

@@ -195,7 +195,7 @@ impl<S: RecordSet> Records<S> {
     pub fn change<T>(&self, plan: impl FnMut(&mut Attempt<'_, S>) -> T) -> Result<T, S::Error> {
         let (result, has_committed) = self.run_with_retries(plan)?;
         if has_committed {
-            self.settle();
+            self.sync();
         }
         Ok(result)
     }
@@ -223,12 +223,12 @@ impl<S: RecordSet> Records<S> {
     /// # Errors
     ///
     /// The same as for [`Self::change`].
-    pub fn change_unsettled<T>(&self, plan: impl FnMut(&mut Attempt<'_, S>) -> T) -> Result<T, S::Error> {
+    pub fn change_unsynced<T>(&self, plan: impl FnMut(&mut Attempt<'_, S>) -> T) -> Result<T, S::Error> {
         self.run_with_retries(plan).map(|(result, _)| result)
     }
 
     /// Waits until no other daemon can serve records that are older than this daemon's.
-    pub fn settle(&self) {
+    pub fn sync(&self) {
         if let Some(shared) = self.shared() {
             shared.sync(self.revision());
         }

@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use strongroom_os::files::{self, PRIVATE_FOLDER};
+use strongroom_os::files::{self, PRIVATE_DIRECTORY};
 
 use crate::StoreError;
 use crate::database::Database;
@@ -136,7 +136,7 @@ impl<T: Default> Trial<T> {
 
 impl ScratchDir {
     fn create(dir: &Path) -> io::Result<Self> {
-        files::create_folder(dir, PRIVATE_FOLDER)?;
+        files::create_directory(dir, PRIVATE_DIRECTORY)?;
         let scratch = Self { dir: dir.to_owned(), memory: None };
         fs::create_dir(dir.join("blobs"))?;
         Ok(scratch)

@@ -86,7 +86,7 @@ fn a_plan_that_ignores_its_lost_commit_still_decides_again() {
     let changed = one.change(|records| {
         attempts += 1;
         if attempts == 1 {
-            two.change_unsettled(count_up).flatten().unwrap();
+            two.change_unsynced(count_up).flatten().unwrap();
         }
         let _ = count_up(records);
         records.has_lost()
@@ -99,7 +99,7 @@ fn a_plan_that_ignores_its_lost_commit_still_decides_again() {
 fn a_change_gives_up_if_another_daemon_is_always_faster() {
     let [(one, _one), (two, _two)] = machines();
     let changed = one.change(|records| {
-        two.change_unsettled(count_up).flatten().unwrap();
+        two.change_unsynced(count_up).flatten().unwrap();
         records.commit(vec![(1, 1)])
     });
     assert!(matches!(changed, Err(RecordsError::Contended)), "{changed:?}");

@@ -206,11 +206,11 @@ fn commit_larger_than_one_transaction_is_atomic() {
 #[test]
 fn of_two_daemons_with_one_id_the_second_is_refused() {
     let client = Arc::<MemoryEtcd>::default();
-    let memo = MemoryMarker::default();
-    let one = open_at(&client, 1, b"here", &memo).unwrap();
+    let marker = MemoryMarker::default();
+    let one = open_at(&client, 1, b"here", &marker).unwrap();
     one.set_applied(one.load().unwrap().revision);
     one.heartbeat(true);
-    let copy = MemoryMarker(Arc::new(Mutex::new(*memo.0.lock())));
+    let copy = MemoryMarker(Arc::new(Mutex::new(*marker.0.lock())));
     for _ in 0..6 {
         client.advance_clock(Duration::from_secs(1));
         one.heartbeat(false);
@@ -221,7 +221,7 @@ fn of_two_daemons_with_one_id_the_second_is_refused() {
     assert!(one.is_current());
     // After a restart in the same place, nobody waits.
     let restarted = Arc::new(Altered::skipping_waits(&client));
-    let again = open_at(&restarted, 1, b"here", &memo).unwrap();
+    let again = open_at(&restarted, 1, b"here", &marker).unwrap();
     assert_eq!(restarted.waited(), Duration::ZERO);
     again.set_applied(again.load().unwrap().revision);
     again.heartbeat(true);
@@ -297,8 +297,8 @@ impl EtcdClient for Altered {
         self.etcd.now()
     }
 
-    fn clock(&self) -> u64 {
-        self.etcd.clock() + self.ahead
+    fn unix_time(&self) -> u64 {
+        self.etcd.unix_time() + self.ahead
     }
 
     fn wait_for_signal(&self, signal: &Signal, seen: u64, limit: Duration) {

@@ -28,7 +28,7 @@ pub enum NotText {
 impl Encoding {
     /// Detects the encoding from the byte-order mark at the start of a file, and also returns the length of
     /// that mark. A file without a mark is treated as UTF-8.
-    pub fn of(file: &[u8]) -> (Self, usize) {
+    pub fn detect(file: &[u8]) -> (Self, usize) {
         match file {
             [0xef, 0xbb, 0xbf, ..] => (Self::Utf8, 3),
             [0xff, 0xfe, ..] => (Self::Utf16Le, 2),
@@ -65,7 +65,7 @@ impl Encoding {
 ///
 /// Returns [`NotText`] if the file is invalid in its encoding, or contains a NUL character.
 pub fn decode(file: &[u8]) -> Result<Zeroizing<String>, NotText> {
-    let (encoding, mark_len) = Encoding::of(file);
+    let (encoding, mark_len) = Encoding::detect(file);
     encoding.decode(&file[mark_len..])
 }
 

@@ -21,6 +21,26 @@ pub struct Block<'a> {
     body: Option<&'a str>,
 }
 
+/// The reason why a PEM file or block can't be decoded. Callers print the message after the name of the file.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PemError {
+    /// The file is neither DER nor text.
+    #[error(transparent)]
+    NotText(#[from] NotText),
+    /// A block has no matching `END` line.
+    #[error("is truncated: it must end with -----END {label}-----")]
+    Truncated {
+        /// The block's label.
+        label: String,
+    },
+    /// A block's content is empty or isn't valid Base64.
+    #[error("doesn't have valid Base64 after -----BEGIN {label}-----")]
+    InvalidBase64 {
+        /// The block's label.
+        label: String,
+    },
+}
+
 impl<'a> Block<'a> {
     /// Returns the label, such as `CERTIFICATE`.
     pub const fn label(&self) -> &'a str {
@@ -42,11 +62,10 @@ impl<'a> Block<'a> {
     ///
     /// # Errors
     ///
-    /// Fails if the block is truncated, or its content is empty or isn't valid Base64. Callers print the
-    /// message after the name of the file.
-    pub fn der(&self) -> Result<Blob, String> {
+    /// Fails if the block is truncated, or its content is empty or isn't valid Base64.
+    pub fn der(&self) -> Result<Blob, PemError> {
         let Some(body) = self.body else {
-            return Err(format!("is truncated: it must end with -----END {}-----", self.label));
+            return Err(PemError::Truncated { label: self.label.to_owned() });
         };
 
         // A line with a colon is a header such as `Comment:`, because Base64 has no colons.
@@ -57,7 +76,7 @@ impl<'a> Block<'a> {
 
         match Base64::decode_vec(&base64) {
             Ok(der) if !der.is_empty() => Ok(Blob::from(der)),
-            _ => Err(format!("doesn't have valid Base64 after -----BEGIN {}-----", self.label)),
+            _ => Err(PemError::InvalidBase64 { label: self.label.to_owned() }),
         }
     }
 }
@@ -124,14 +143,13 @@ pub fn is_der(bytes: &[u8]) -> bool {
 ///
 /// # Errors
 ///
-/// Fails if the file isn't text, or a selected block can't be decoded. Callers print the message after the
-/// name of the file.
-pub fn objects(file: &[u8], select: impl Fn(&Block<'_>) -> bool) -> Result<Vec<Blob>, String> {
+/// Fails if the file isn't text, or a selected block can't be decoded.
+pub fn objects(file: &[u8], select: impl Fn(&Block<'_>) -> bool) -> Result<Vec<Blob>, PemError> {
     if is_der(file) {
         return Ok(vec![Blob::from(file)]);
     }
 
-    let text = decode_pem(file).map_err(|error| error.to_string())?;
+    let text = decode_pem(file)?;
     blocks(&text).iter().filter(|block| select(block)).map(Block::der).collect()
 }
 
@@ -142,7 +160,7 @@ mod tests {
     const DER: [u8; 5] = [0x30, 3, 2, 1, 7];
     const PEM: &str = "-----BEGIN PUBLIC KEY-----\nMAMCAQc=\n-----END PUBLIC KEY-----\n";
 
-    fn read(file: &[u8]) -> Result<Vec<Blob>, String> {
+    fn read(file: &[u8]) -> Result<Vec<Blob>, PemError> {
         objects(file, |block| block.label() == "PUBLIC KEY")
     }
 
@@ -185,7 +203,7 @@ mod tests {
             (PEM.replace('M', "?"), "Base64"),
             (PEM.replace("MAMCAQc=", ""), "Base64"),
         ] {
-            let said = read(file.as_bytes()).unwrap_err();
+            let said = read(file.as_bytes()).unwrap_err().to_string();
             assert!(said.contains(why), "{file}: {said}");
         }
     }

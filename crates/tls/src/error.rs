@@ -60,9 +60,9 @@ pub enum HandshakeError {
     /// The socket failed, or the handshake timed out (`TimedOut`).
     Io(io::Error),
     /// This side rejected the peer.
-    Refused(String),
+    Rejected(String),
     /// The peer rejected this side with a TLS alert.
-    RefusedByPeer(String),
+    RejectedByPeer(String),
 }
 
 impl HandshakeError {
@@ -71,22 +71,22 @@ impl HandshakeError {
         use rustls::Error;
 
         let reason = match error {
-            Error::AlertReceived(alert) => return Self::RefusedByPeer(describe_alert(*alert)),
+            Error::AlertReceived(alert) => return Self::RejectedByPeer(describe_alert(*alert)),
             Error::InvalidCertificate(error) => describe_certificate_error(error),
             Error::NoCertificatesPresented => "presented no certificate".to_owned(),
             Error::PeerIncompatible(detail) => format!("offers no supported TLS parameters ({detail:?})"),
             Error::InvalidMessage(_) => "sent data that isn't TLS".to_owned(),
             error => format!("violates the TLS protocol ({error})"),
         };
-        Self::Refused(reason)
+        Self::Rejected(reason)
     }
 
     /// Converts the error for a read, which can fail in the same ways as the handshake.
     pub(crate) fn into_io_error(self) -> io::Error {
         match self {
             Self::Io(error) => error,
-            Self::Refused(reason) => io::Error::new(io::ErrorKind::InvalidData, reason),
-            Self::RefusedByPeer(reason) => io::Error::new(io::ErrorKind::ConnectionAborted, reason),
+            Self::Rejected(reason) => io::Error::new(io::ErrorKind::InvalidData, reason),
+            Self::RejectedByPeer(reason) => io::Error::new(io::ErrorKind::ConnectionAborted, reason),
         }
     }
 }
@@ -98,7 +98,7 @@ impl fmt::Display for HandshakeError {
                 f.write_str("it was too slow in its TLS handshake")
             }
             Self::Io(error) => write!(f, "it ended the TLS handshake ({error})"),
-            Self::Refused(reason) | Self::RefusedByPeer(reason) => f.write_str(reason),
+            Self::Rejected(reason) | Self::RejectedByPeer(reason) => f.write_str(reason),
         }
     }
 }

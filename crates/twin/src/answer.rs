@@ -18,7 +18,7 @@ pub enum Answer {
     /// The call succeeds, but the object doesn't get the attribute's value.
     Ignored,
     /// The call fails with this code, which is never `CKR_OK`.
-    Refused(ReturnCode),
+    Rejected(ReturnCode),
     /// The `Init` function succeeds, and the next call of the operation fails with this code.
     Later(ReturnCode),
     /// The value of a flag or a boolean attribute.
@@ -65,14 +65,14 @@ impl Answer {
     pub fn from_result<T>(result: &Result<T, ReturnCode>) -> Self {
         match result {
             Ok(_) => Self::Ok,
-            Err(code) => Self::Refused(*code),
+            Err(code) => Self::Rejected(*code),
         }
     }
 
     /// Returns the return code if the answer is a rejection.
     pub fn code(&self) -> Option<ReturnCode> {
         match self {
-            Self::Refused(code) | Self::Later(code) => Some(*code),
+            Self::Rejected(code) | Self::Later(code) => Some(*code),
             _ => None,
         }
     }
@@ -97,7 +97,7 @@ impl Answer {
             (sizes, flags) if is_size_range(sizes) => {
                 Self::Mechanism(Box::new(MechanismInfo::parse(sizes, flags)?))
             }
-            (code, "") => Self::Refused(parse_error_code(code)?),
+            (code, "") => Self::Rejected(parse_error_code(code)?),
             (code, "later") => Self::Later(parse_error_code(code)?),
             _ => return None,
         };
@@ -128,7 +128,7 @@ impl fmt::Display for Answer {
         match self {
             Self::Ok => f.write_str("ok"),
             Self::Ignored => f.write_str("ignored"),
-            Self::Refused(code) => short_name(code).fmt(f),
+            Self::Rejected(code) => short_name(code).fmt(f),
             Self::Later(code) => write!(f, "{} later", short_name(code)),
             Self::Bool(value) => value.fmt(f),
             Self::Number(number) => write!(f, "number {number}"),

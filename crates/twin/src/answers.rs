@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 use strongroom_model::{AttributeType, Profile, Usage};
 
-use crate::{Answer, Kind, Origin, Question, Setting, Storage, Subject, Word};
+use crate::{Answer, Keyword, Kind, Origin, Question, Setting, Storage, Subject};
 
 /// Includes the probed file of a built-in profile, which `tests/twin/profiles.rs` generates in six parts.
 macro_rules! probed {
@@ -67,7 +67,7 @@ impl Answers {
     }
 
     /// Returns whether the answer to a question is an error code.
-    pub fn refuses(&self, subject: Subject, question: impl Into<Question>) -> bool {
+    pub fn rejects(&self, subject: Subject, question: impl Into<Question>) -> bool {
         self.get(subject, question).and_then(Answer::code).is_some()
     }
 
@@ -146,8 +146,10 @@ impl Answers {
         }
 
         let (subject, question) = match subject {
-            Subject::Mechanisms => (subject, Word::Others.into()),
-            Subject::Token if question == Word::MaxRwSessions.into() => (subject, Word::MaxSessions.into()),
+            Subject::Mechanisms => (subject, Keyword::Others.into()),
+            Subject::Token if question == Keyword::MaxRwSessions.into() => {
+                (subject, Keyword::MaxSessions.into())
+            }
             _ => (subject.general()?, question),
         };
         Some((subject, self.entry(subject, question)?))
@@ -161,9 +163,16 @@ impl Answers {
     /// Returns whether the file was written by the probe rather than by hand. The probe always records the
     /// following properties of the token, which a handwritten file has no need to list completely.
     pub(crate) fn is_probed(&self) -> bool {
-        [Word::Manufacturer, Word::Model, Word::Firmware, Word::MaxSessions, Word::Rng, Word::DualOperations]
-            .into_iter()
-            .all(|property| self.get(Subject::Token, property).is_some())
+        [
+            Keyword::Manufacturer,
+            Keyword::Model,
+            Keyword::Firmware,
+            Keyword::MaxSessions,
+            Keyword::Rng,
+            Keyword::DualOperations,
+        ]
+        .into_iter()
+        .all(|property| self.get(Subject::Token, property).is_some())
     }
 }
 

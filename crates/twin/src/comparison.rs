@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use strongroom_model::Profile;
 
 use crate::names::named;
-use crate::{Answer, Answers, Question, Subject, Word};
+use crate::{Answer, Answers, Keyword, Question, Subject};
 
 /// The result of [`compare`].
 #[derive(Debug, Default)]
@@ -107,7 +107,7 @@ fn comparable_answers(
 fn stated_answer(file: &Answers, subject: Subject, question: Question) -> Option<Answer> {
     match subject {
         // The probe writes these two flags only if they're true, so a missing flag is false.
-        Subject::Token if matches!(question, Question::Word(Word::Removable | Word::PinPad)) => {
+        Subject::Token if matches!(question, Question::Keyword(Keyword::Removable | Keyword::PinPad)) => {
             Some(file.get(subject, question).cloned().unwrap_or(Answer::Bool(false)))
         }
         Subject::Token | Subject::Mechanisms => file.effective(subject, question).cloned(),
@@ -116,7 +116,7 @@ fn stated_answer(file: &Answers, subject: Subject, question: Question) -> Option
 }
 
 fn is_rejected_by_hand(file: &Answers, subject: Subject, question: Question) -> bool {
-    !file.is_probed() && file.refuses(subject, question)
+    !file.is_probed() && file.rejects(subject, question)
 }
 
 /// Returns a device's answer to the simplest call of a subject.

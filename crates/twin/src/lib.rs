@@ -28,9 +28,9 @@ pub use comparison::{Comparison, Difference, DifferenceKind, compare};
 pub use error::{FileError, LineError};
 pub use kind::{Curve, Kind};
 pub use names::digest_mechanism;
-pub use question::{Measure, Question, Setting, Word};
+pub use question::{Keyword, Measure, Question, Setting};
 pub use reader::MAX_FILE;
-pub use replay::{Change, Object, Provenance, Reading, Refusal, Twin};
+pub use replay::{Change, Object, Provenance, Reading, Rejection, Twin};
 pub use strongroom_model::function::Operation;
 pub use subject::{Origin, Storage, Subject};
 

@@ -1,6 +1,6 @@
 //! The two forms of `CKA_EC_POINT`: wrapped in a DER OCTET STRING, or raw.
 
-use crate::Word;
+use crate::Keyword;
 
 /// The DER tag of an OCTET STRING.
 const OCTET_STRING: u8 = 4;
@@ -11,15 +11,15 @@ const LONG_LENGTH: u8 = 0x81;
 /// three bytes, so a raw point is never mistaken for a wrapped one.
 const POINT_LENGTHS: [usize; 8] = [32, 49, 56, 57, 65, 97, 129, 133];
 
-/// Returns the form of a point, which is either [`Word::DerPoint`] or [`Word::RawPoint`].
-pub fn form(point: &[u8]) -> Word {
-    if strip_der(point).is_some() { Word::DerPoint } else { Word::RawPoint }
+/// Returns the form of a point, which is either [`Keyword::DerPoint`] or [`Keyword::RawPoint`].
+pub fn form(point: &[u8]) -> Keyword {
+    if strip_der(point).is_some() { Keyword::DerPoint } else { Keyword::RawPoint }
 }
 
-/// Converts a point of either form to `form`, which is [`Word::DerPoint`] or [`Word::RawPoint`].
-pub fn convert(point: &[u8], form: Word) -> Vec<u8> {
+/// Converts a point of either form to `form`, which is [`Keyword::DerPoint`] or [`Keyword::RawPoint`].
+pub fn convert(point: &[u8], form: Keyword) -> Vec<u8> {
     let raw = strip_der(point).unwrap_or(point);
-    if form != Word::DerPoint {
+    if form != Keyword::DerPoint {
         return raw.to_vec();
     }
 

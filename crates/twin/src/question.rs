@@ -11,7 +11,7 @@ use crate::{Curve, Kind};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Question {
     /// `multi-part`: a situation or a property that needs no value.
-    Word(Word),
+    Keyword(Keyword),
     /// `no LABEL`: a template omits the attribute.
     Without(AttributeType),
     /// `SIGN=true`: a template sets a boolean attribute to this value.
@@ -43,7 +43,7 @@ named! {
     /// A question that consists of a single keyword. `docs/reference/twin-files.md` explains each.
     ///
     /// The keywords of one subject must stay adjacent, because the parser validates them by range.
-    Word {
+    Keyword {
         Plain = "plain", All = "all", Others = "others",
 
         // Properties of the token
@@ -92,7 +92,7 @@ pub struct Setting {
 
 impl Question {
     /// The simplest form of a call. A device that rejects this form is assumed to reject all others, too.
-    pub const PLAIN: Self = Self::Word(Word::Plain);
+    pub const PLAIN: Self = Self::Keyword(Keyword::Plain);
 
     /// Returns the question whether a template can have this attribute. Only a boolean's value is part of the
     /// question.
@@ -119,8 +119,8 @@ impl Question {
     /// Returns the version of the file format that introduced this question.
     pub(crate) fn format(self) -> u32 {
         match self {
-            Self::Word(Word::HmacType) => 2,
-            Self::Word(Word::MaxRwSessions | Word::Removable | Word::PinPad) => 3,
+            Self::Keyword(Keyword::HmacType) => 2,
+            Self::Keyword(Keyword::MaxRwSessions | Keyword::Removable | Keyword::PinPad) => 3,
             _ => 1,
         }
     }
@@ -128,8 +128,8 @@ impl Question {
     /// Parses a question in the form that [`fmt::Display`] writes.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
-        if let Some(word) = Word::parse(text) {
-            return Some(word.into());
+        if let Some(keyword) = Keyword::parse(text) {
+            return Some(keyword.into());
         }
 
         if let Some((first, second)) = text.split_once('&') {
@@ -203,16 +203,16 @@ impl Setting {
     }
 }
 
-impl From<Word> for Question {
-    fn from(word: Word) -> Self {
-        Self::Word(word)
+impl From<Keyword> for Question {
+    fn from(keyword: Keyword) -> Self {
+        Self::Keyword(keyword)
     }
 }
 
 impl fmt::Display for Question {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Word(word) => word.fmt(f),
+            Self::Keyword(keyword) => keyword.fmt(f),
             Self::Without(attribute) => write!(f, "no {}", short_name(attribute)),
             Self::Flag(attribute, value) => write!(f, "{}={value}", short_name(attribute)),
             Self::Attribute(attribute) => short_name(attribute).fmt(f),
@@ -251,7 +251,7 @@ mod tests {
     /// A new question needs a new format, or an older module would call it a mistake instead of newer.
     #[test]
     fn released_formats_get_no_further_questions() {
-        let formats: Vec<_> = Word::ALL.iter().map(|word| Question::from(*word).format()).collect();
+        let formats: Vec<_> = Keyword::ALL.iter().map(|keyword| Question::from(*keyword).format()).collect();
 
         assert_eq!(formats.iter().filter(|format| **format <= 2).count(), 45);
         assert_eq!(formats.into_iter().max(), Some(crate::FORMAT));

@@ -35,7 +35,7 @@ impl Answers {
     /// # Errors
     ///
     /// Fails if the file can't be read, or if the part that is parsed is invalid.
-    pub fn read_token_facts(path: &Path) -> Result<Self, FileError> {
+    pub fn read_token_table(path: &Path) -> Result<Self, FileError> {
         let content = read_file(path)?;
         Reader::parse(&decode_file(&content)?, Some(Subject::Token))
     }

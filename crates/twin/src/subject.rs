@@ -7,7 +7,7 @@ use strongroom_model::function::{Operation, Scope};
 use strongroom_model::{AttributeType, Attributes, Function, MechanismType, Shape};
 
 use crate::names::{self, named, short_name};
-use crate::{Answer, Kind, Measure, Question, Word};
+use crate::{Answer, Keyword, Kind, Measure, Question};
 
 /// What a group of questions is about. Each variant shows an example of its spelling in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -102,19 +102,21 @@ impl Subject {
     /// because a line without any effect would mislead its author.
     pub(crate) fn supports_question(self, question: Question) -> bool {
         match self {
-            Self::Token => is_word_in(question, Word::Cryptoki..=Word::DualOperations),
-            Self::Mechanisms => matches!(question, Question::Mechanism(_) | Question::Word(Word::Others)),
+            Self::Token => is_keyword_in(question, Keyword::Cryptoki..=Keyword::DualOperations),
+            Self::Mechanisms => {
+                matches!(question, Question::Mechanism(_) | Question::Keyword(Keyword::Others))
+            }
             Self::Function(_) => {
-                question == Question::PLAIN || is_word_in(question, Word::LoggedOut..=Word::NoObject)
+                question == Question::PLAIN || is_keyword_in(question, Keyword::LoggedOut..=Keyword::NoObject)
             }
             Self::Size(..) => is_about_key_size(question),
             Self::Use(..) => is_about_operation(question),
             Self::Template(..) => is_about_template(question) || is_about_creation(question),
-            Self::Together(..) => matches!(question, Question::Both(..) | Question::Word(Word::All)),
+            Self::Together(..) => matches!(question, Question::Both(..) | Question::Keyword(Keyword::All)),
             Self::Default(..) => matches!(question, Question::Attribute(_)),
             Self::Secret(..) => is_about_protection(question),
             Self::Set(_) | Self::Copy(_) => {
-                is_about_template(question) || question == Word::Prohibited.into()
+                is_about_template(question) || question == Keyword::Prohibited.into()
             }
         }
     }
@@ -122,18 +124,18 @@ impl Subject {
     /// Returns whether `answer` has the right type for one of this subject's questions.
     pub(crate) fn supports_answer(self, question: Question, answer: &Answer) -> bool {
         match question {
-            Question::Word(Word::Cryptoki | Word::Firmware) => matches!(answer, Answer::Version(..)),
-            Question::Word(Word::Manufacturer | Word::Model) => matches!(answer, Answer::Text(_)),
-            Question::Word(Word::MaxSessions | Word::MaxRwSessions | Word::MaxData) => {
+            Question::Keyword(Keyword::Cryptoki | Keyword::Firmware) => matches!(answer, Answer::Version(..)),
+            Question::Keyword(Keyword::Manufacturer | Keyword::Model) => matches!(answer, Answer::Text(_)),
+            Question::Keyword(Keyword::MaxSessions | Keyword::MaxRwSessions | Keyword::MaxData) => {
                 matches!(answer, Answer::Number(_))
             }
-            Question::Word(Word::GeneratesIv) => matches!(answer, Answer::Bool(_)),
+            Question::Keyword(Keyword::GeneratesIv) => matches!(answer, Answer::Bool(_)),
             _ if self == Self::Token => matches!(answer, Answer::Bool(_)),
             Question::Attribute(attribute) if matches!(self, Self::Default(..)) => {
                 can_describe_default(attribute, answer)
             }
             _ => match answer {
-                Answer::Ok | Answer::Refused(_) => true,
+                Answer::Ok | Answer::Rejected(_) => true,
                 Answer::Ignored => matches!(question, Question::Flag(..) | Question::Attribute(_)),
                 Answer::Later(_) => matches!(self, Self::Use(..)),
                 Answer::Mechanism(_) => matches!(question, Question::Mechanism(_)),
@@ -191,8 +193,8 @@ fn involves_slot(function: Function) -> bool {
     function.scope() != Scope::Module || function == Function::C_WaitForSlotEvent
 }
 
-fn is_word_in(question: Question, range: RangeInclusive<Word>) -> bool {
-    matches!(question, Question::Word(word) if range.contains(&word))
+fn is_keyword_in(question: Question, range: RangeInclusive<Keyword>) -> bool {
+    matches!(question, Question::Keyword(keyword) if range.contains(&keyword))
 }
 
 fn is_about_key_size(question: Question) -> bool {
@@ -208,7 +210,7 @@ fn is_about_operation(question: Question) -> bool {
     match question {
         Question::PLAIN | Question::Hash(_) | Question::Key(_) | Question::Target(_) => true,
         Question::Number(..) => !is_about_key_size(question),
-        _ => is_word_in(question, Word::MultiPart..=Word::Unextractable),
+        _ => is_keyword_in(question, Keyword::MultiPart..=Keyword::Unextractable),
     }
 }
 
@@ -228,8 +230,8 @@ fn is_about_creation(question: Question) -> bool {
         question,
         Question::Without(_)
             | Question::Same(AttributeType::LABEL | AttributeType::ID)
-            | Question::Word(Word::LoggedOut | Word::ReadOnly | Word::HmacType)
-            | Question::Word(Word::DerPoint | Word::RawPoint)
+            | Question::Keyword(Keyword::LoggedOut | Keyword::ReadOnly | Keyword::HmacType)
+            | Question::Keyword(Keyword::DerPoint | Keyword::RawPoint)
     )
 }
 
@@ -244,7 +246,7 @@ fn can_describe_default(attribute: AttributeType, answer: &Answer) -> bool {
         Answer::Bool(_) => attribute.shape() == Some(Shape::Bool),
         Answer::Number(_) => attribute.shape() == Some(Shape::Ulong),
         Answer::Der | Answer::Raw => attribute == AttributeType::EC_POINT,
-        Answer::Empty | Answer::Present | Answer::Refused(_) => true,
+        Answer::Empty | Answer::Present | Answer::Rejected(_) => true,
         _ => false,
     }
 }

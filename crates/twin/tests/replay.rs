@@ -55,12 +55,12 @@ fn unwrap_template_overrides_the_default_of_the_device() {
 #[test]
 fn size_gets_the_answer_of_the_nearest_one() {
     let twin = twin("['size generate rsa']\nKEY_SIZE_RANGE = ['1024']", false);
-    let refusals = [1024, 1040, 2048].map(|bits: u64| {
+    let rejections = [1024, 1040, 2048].map(|bits: u64| {
         let public =
             (Kind::key(KeyType::Rsa).generated()[0], &mut Attributes::new().with(A::MODULUS_BITS, bits));
         twin.check_creation(Origin::Generate, &[public], |_, _| false).len()
     });
-    assert_eq!(refusals, [1, 1, 0]);
+    assert_eq!(rejections, [1, 1, 0]);
 }
 
 #[test]

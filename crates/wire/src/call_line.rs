@@ -30,7 +30,7 @@ impl Serialize for CallLine<'_> {
         serialize_pseudo_arguments(&mut line, record)?;
         serialize_optional(&mut line, "program", record.program.as_ref())?;
 
-        let context = &record.facts;
+        let context = &record.context;
         serialize_optional(&mut line, "nth", context.nth)?;
         serialize_optional(&mut line, "process_number", context.process)?;
         serialize_optional(&mut line, "session_number", context.session)?;

@@ -1,8 +1,8 @@
 //! The messages about PKCS#11 calls that a library and the daemon exchange while the cluster has a fault plan
 //! or its calls are being recorded.
 //!
-//! Before a call, the library sends an [`AnnouncedCall`], and the daemon responds with a [`Judgement`]. After
-//! the call, the library sends a [`CallRecord`] for the recording.
+//! Before a call, the library sends a [`CallNotification`], and the daemon responds with a
+//! [`CallEvaluation`]. After the call, the library sends a [`CallRecord`] for the recording.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Error, Handle, MechanismType, NodeId, ReturnCode, UnusualAnswer, at_most};
@@ -35,7 +35,7 @@ const RESTARTED: &str = "the HSM has restarted (fault plan)";
 
 /// A library's notification that a PKCS#11 call is about to start.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct AnnouncedCall {
+pub struct CallNotification {
     /// The name of the function, such as `C_Sign`.
     pub function: String,
     /// The call's mechanism, if it has one.
@@ -51,9 +51,10 @@ pub struct AnnouncedCall {
 pub enum CallQuery {
     /// Requests the fault plan's verdict on the call. The daemon counts the call.
     Verdict,
-    /// Requests only the [`CallFacts`] for a recording. The daemon doesn't count the call,
+    /// Requests only the [`CallContext`] for a recording. The daemon doesn't count the call,
     /// and no fault fires.
-    Facts,
+    #[serde(rename = "Facts")]
+    Context,
     /// Requests the final verdict, after the daemon has responded with
     /// [`CallVerdict::Waits`] and this number.
     Rest(u64),
@@ -69,13 +70,14 @@ impl CallQuery {
     }
 }
 
-/// The daemon's response to an [`AnnouncedCall`].
+/// The daemon's response to a [`CallNotification`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Judgement {
+pub struct CallEvaluation {
     /// The effect of the fault plan on the call.
     pub verdict: CallVerdict,
     /// The daemon's part of the call's record. In the response to [`CallQuery::Rest`], only `fault` is set.
-    pub facts: CallFacts,
+    #[serde(rename = "facts")]
+    pub context: CallContext,
     /// Whether the cluster still has a fault plan or is being recorded.
     pub is_watched: bool,
 }
@@ -83,7 +85,7 @@ pub struct Judgement {
 /// The part of a call's record that only the daemon knows: the values by which a fault plan selects the call,
 /// and the fault that fired.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CallFacts {
+pub struct CallContext {
     /// The call's sequence number among the calls of its function, or `None` if no plan can make it fail.
     pub nth: Option<u64>,
     /// The number by which a fault plan selects the calling process.
@@ -125,7 +127,8 @@ pub struct CallRecord {
     /// The mechanism of the call, or of the operation that the call continues.
     pub mechanism: Option<MechanismType>,
     /// The part of the record that the daemon supplied before the call.
-    pub facts: CallFacts,
+    #[serde(rename = "facts")]
+    pub context: CallContext,
 }
 
 impl CallRecord {
@@ -229,7 +232,7 @@ pub enum CallVerdict {
     /// The call fails with this error.
     Fails(Error),
     /// The verdict is pending, because the fault takes time or may stop the node. The library gets the
-    /// [`CallFacts`] first, and then sends [`CallQuery::Rest`] with this number to get the final verdict.
+    /// [`CallContext`] first, and then sends [`CallQuery::Rest`] with this number to get the final verdict.
     Waits(u64),
     /// The call proceeds, and the module returns this unusual result. Requires protocol 16.
     Answers(UnusualAnswer),

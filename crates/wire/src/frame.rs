@@ -233,7 +233,7 @@ impl Frames {
     /// Returns `InvalidData` for a frame with more than `limit` bytes, `UnexpectedEof` if the stream ends in
     /// the middle of a frame, and the errors of the stream.
     pub fn next(&mut self, stream: &mut impl Read, limit: usize) -> io::Result<Option<&[u8]>> {
-        self.next_asking(stream, limit, |_| Ok(()))
+        self.next_reserving(stream, limit, |_| Ok(()))
     }
 
     /// Like [`Self::next`], but calls `reserve` with the buffer's new size before the buffer grows. The
@@ -242,7 +242,7 @@ impl Frames {
     /// # Errors
     ///
     /// Returns the errors of [`Self::next`] and of `reserve`.
-    pub fn next_asking(
+    pub fn next_reserving(
         &mut self,
         stream: &mut impl Read,
         limit: usize,
@@ -452,7 +452,7 @@ mod tests {
             asked.push(size);
             Ok(())
         };
-        assert!(frames.next_asking(&mut bytes.as_slice(), 1 << 20, &mut ask).unwrap().is_some());
+        assert!(frames.next_reserving(&mut bytes.as_slice(), 1 << 20, &mut ask).unwrap().is_some());
         frames.shrink();
         frames.wipe();
         assert_eq!(asked, [64 << 10, 256 << 10, bytes.len()]);
@@ -463,7 +463,7 @@ mod tests {
 
         let refuse =
             |size: usize| if size > 100_000 { Err(io::ErrorKind::OutOfMemory.into()) } else { Ok(()) };
-        let refused = frames.next_asking(&mut bytes.as_slice(), 1 << 20, refuse).unwrap_err();
+        let refused = frames.next_reserving(&mut bytes.as_slice(), 1 << 20, refuse).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::OutOfMemory);
         assert!(frames.size() <= 100_000);
     }

@@ -30,7 +30,7 @@ impl Request {
             | Self::Decrypt(operation)
             | Self::Open { operation, .. } => vec![&mut operation.key],
             Self::Wrap { wrapping, key, .. } => vec![wrapping, key],
-            Self::Announce(call) => call.key.iter_mut().collect(),
+            Self::Notify(call) => call.key.iter_mut().collect(),
             Self::Derive { mechanism, base, .. } => {
                 let mut handles = mechanism.params.keys_mut();
                 handles.push(base);

@@ -11,6 +11,10 @@
 //!
 //! Before a node closes a TCP connection, it sends TLS's `close_notify` or [`GOODBYE`]. Either one confirms
 //! that the node has replied to every request that it executed, so the client can safely retry the rest.
+//!
+//! The encoding identifies variants and fields by their positions, so their order must never change. Their
+//! names appear only in JSON, such as the recorded messages in `tests/released`, and `#[serde(rename)]` keeps
+//! those names stable.
 
 #![forbid(unsafe_code)]
 
@@ -37,13 +41,13 @@ mod watch_page;
 
 pub use call_line::{CallLine, recorded_time};
 pub use calls::{
-    AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord, CallVerdict, Judgement, MAX_ARGUMENTS,
-    MAX_RECORDED_HANDLES, MAX_TEXT, TemplateValue,
+    Argument, CallContext, CallEvaluation, CallNotification, CallQuery, CallRecord, CallVerdict,
+    MAX_ARGUMENTS, MAX_RECORDED_HANDLES, MAX_TEXT, TemplateValue,
 };
 pub use failure_report::{FailureReport, REPORTS_FAILURES};
 pub use forecast::{NoForecast, Objection};
 pub use frame::{Frames, GOODBYE, append, decode, encode, encode_before_data, encode_secret, renumber};
-pub use long_data::{LONG, fill_last_data};
+pub use long_data::{MIN_LONG_DATA_LEN, fill_last_data};
 pub use message::{
     Attach, Availability, ClusterInfo, Envelope, Hello, InstanceId, Member, Numbered, Rejection, Ticket,
     Welcome,
@@ -65,7 +69,7 @@ pub use request_properties::{Properties, SessionState, Work};
 pub use request_subject::Subject;
 pub use response_content::UnexpectedResponse;
 pub use shared_memory::{CAPACITY, DATA_CAPACITY, Destination, SharedMemoryChannel, WakePolicy};
-pub use strongroom_os::socket::{CONNECT_LIMIT, Stream, Transport};
+pub use strongroom_os::socket::{CONNECT_TIMEOUT, Stream, Transport};
 pub use vm_memory::VolatileSlice;
 pub use watch_page::{
     ACCEPTS_REFUSALS, FLAGS_WORD, FUNCTION_WORDS, HAS_PLAN, IS_RECORDED, LISTS_FUNCTIONS, NEXT_PLAN,

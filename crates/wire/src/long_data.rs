@@ -15,7 +15,7 @@ use crate::{Request, Response};
 
 /// The length in bytes from which a payload counts as long. A shorter payload is cheap to copy, and can be
 /// sent in a batch.
-pub const LONG: usize = 8 * 1024;
+pub const MIN_LONG_DATA_LEN: usize = 8 * 1024;
 
 impl Request {
     /// Returns the request's payload, if the payload is the last field of the encoded request.
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn a_frame_in_two_parts_has_the_same_bytes() {
-        for len in [0, 1, 127, 128, LONG, 1 << 20, limits::MAX_DATA] {
+        for len in [0, 1, 127, 128, MIN_LONG_DATA_LEN, 1 << 20, limits::MAX_DATA] {
             let data = || Blob::from(vec![7; len]);
             let mechanism = Mechanism::plain(MechanismType::AES_ECB);
             let operation = || Operation { key: Handle(1), mechanism: mechanism.clone(), data: data() };

@@ -7,7 +7,7 @@
 use std::io;
 
 use serde::Deserialize;
-use strongroom_model::{KeyTerms, Library, at_most, limits};
+use strongroom_model::{KeyAcl, Library, at_most, limits};
 
 use crate::{Approval, Attach, EarlierLogin, Envelope, Extras, Numbered, Request, decode};
 
@@ -28,8 +28,8 @@ struct PreviousEnvelope {
 struct PreviousExtras {
     #[serde(deserialize_with = "at_most::<{ limits::MAX_APPROVALS_SENT }, _, _>")]
     approvals: Vec<Approval>,
-    terms: KeyTerms,
-    is_rehearsal: bool,
+    acl: KeyAcl,
+    is_dry_run: bool,
     library: Library,
 }
 
@@ -44,8 +44,8 @@ pub fn decode_request(protocol: u16, body: &[u8]) -> io::Result<Numbered<Envelop
     }
 
     let Numbered { number, message: PreviousEnvelope { attach, session, extras, request } } = decode(body)?;
-    let mut extras = extras.map(|PreviousExtras { approvals, terms, is_rehearsal, library }| {
-        Box::new(Extras { approvals, terms, is_rehearsal, library, ..Extras::default() })
+    let mut extras = extras.map(|PreviousExtras { approvals, acl, is_dry_run, library }| {
+        Box::new(Extras { approvals, acl, is_dry_run, library, ..Extras::default() })
     });
 
     // A protocol 12 client doesn't report the state of its previous login. Assume that the previous ticket is
@@ -66,18 +66,18 @@ mod tests {
 
     #[test]
     fn previous_protocol_keeps_extras_and_earlier_login() {
-        let terms = KeyTerms { manage_quorum: 2, ..KeyTerms::default() };
-        let read = |extras: Option<(Vec<Approval>, KeyTerms, bool, Library)>, request: Request| {
+        let acl = KeyAcl { manage_quorum: 2, ..KeyAcl::default() };
+        let read = |extras: Option<(Vec<Approval>, KeyAcl, bool, Library)>, request: Request| {
             let body = encode_secret(&Numbered::new(7, (None::<Attach>, 9u64, extras, request))).unwrap();
             let Envelope { session, extras, .. } = decode_request(PREVIOUS_PROTOCOL, &body).unwrap().message;
             assert_eq!(session, 9);
             extras.map(|extras| *extras)
         };
         assert_eq!(read(None, Request::Info), None);
-        let extras = read(Some((Vec::new(), terms.clone(), true, Library::Jce)), Request::Info);
+        let extras = read(Some((Vec::new(), acl.clone(), true, Library::Jce)), Request::Info);
         assert_eq!(
             extras,
-            Some(Extras { terms, is_rehearsal: true, library: Library::Jce, ..Extras::default() })
+            Some(Extras { acl, is_dry_run: true, library: Library::Jce, ..Extras::default() })
         );
         let login = Login { role: Role::CryptoUser, user: None, password: Blob::from(*b"password") };
         assert_eq!(read(None, Request::Login(login)).unwrap().earlier_login, EarlierLogin::MayHold);

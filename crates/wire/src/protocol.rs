@@ -11,8 +11,8 @@ use strongroom_model::{Error, Library, Profile, Quirks, ReturnCode, at_most};
 
 use crate::frame::decode_prefix;
 use crate::{
-    AnnouncedCall, CallQuery, ClusterInfo, Extras, PREVIOUS_PROTOCOL, Rejection, Request, Response, Welcome,
-    decode, encode,
+    CallNotification, CallQuery, ClusterInfo, Extras, PREVIOUS_PROTOCOL, Rejection, Request, Response,
+    Welcome, decode, encode,
 };
 
 /// The protocol that every version supports, as a client and as a node. `tests/released` records its bytes.
@@ -150,14 +150,14 @@ impl Request {
     pub const fn protocol(&self) -> u16 {
         use Request::*;
         match self {
-            Announce(AnnouncedCall { question: CallQuery::VerdictAfterIdle(_), .. }) => 18,
+            Notify(CallNotification { question: CallQuery::VerdictAfterIdle(_), .. }) => 18,
             | Info | Mechanisms | Login(_) | Logout | Renew | InitToken { .. } | InitPin { .. }
             | SetPin { .. } | Random { .. } | Find { .. } | Object { .. } | GetAttributes { .. }
             | SetAttributes { .. } | ObjectSize { .. } | Create { .. } | Copy { .. } | Destroy { .. }
             | GenerateKey { .. } | GeneratePair { .. } | Sign { .. } | Verify { .. } | SignRecover(_)
             | VerifyRecover(_) | Encrypt(_) | Decrypt(_) | Wrap { .. } | Unwrap { .. } | Derive { .. }
             | Encapsulate { .. } | Decapsulate { .. } | Open { .. } | Update { .. } | Finish { .. }
-            | Abandon { .. } | CloseSession | Announce(_) | Record(_) | Confirm { .. } | CreateUser(_)
+            | Abandon { .. } | CloseSession | Notify(_) | Record(_) | Confirm { .. } | CreateUser(_)
             | DeleteUser { .. } | ChangePassword(_) | ListUsers | Activate { .. } | LoginWithKey { .. }
             | Challenge { .. } | RegisterQuorumKey(_) | ChangeMfa { .. } | QuorumToken { .. }
             | ListQuorumTokens | DeleteQuorumTokens { .. } | QuorumSettings | SetQuorumValue { .. }
@@ -167,15 +167,15 @@ impl Request {
             | ExtractMaskedUser { .. } | InsertMaskedUser { .. } | ChangePasswordAndDeregister(_)
             => BASE_PROTOCOL,
             DetachedQuorumToken { .. } => 17,
-            Ping | FindNamesakes { .. } | ReportFailure(_) | LastRemoval => 18,
+            Ping | FindDuplicates { .. } | ReportFailure(_) | LastRemoval => 18,
         }
     }
 
     /// Returns a substitute for a node that is too old for this request, if there is a substitute.
     pub fn downgraded(&self) -> Option<Self> {
         match self {
-            Self::Announce(call @ AnnouncedCall { question: CallQuery::VerdictAfterIdle(_), .. }) => {
-                Some(Self::Announce(AnnouncedCall { question: CallQuery::Verdict, ..call.clone() }))
+            Self::Notify(call @ CallNotification { question: CallQuery::VerdictAfterIdle(_), .. }) => {
+                Some(Self::Notify(CallNotification { question: CallQuery::Verdict, ..call.clone() }))
             }
             _ => None,
         }

@@ -43,7 +43,7 @@ mod tests {
     #[test]
     fn socket_leads_to_the_quirks_of_its_own_cluster() {
         let sockets = tempfile::tempdir().unwrap();
-        let quirks = Quirks::USUAL.with(Quirk::ZeroIv, false);
+        let quirks = Quirks::DEFAULT.with(Quirk::ZeroIv, false);
         std::fs::write(path(sockets.path(), "pay-2"), content(quirks) + "of-a-later-version\n").unwrap();
         assert_eq!(read_beside(&sockets.path().join("pay-2-0.sock")), Some(quirks));
         assert_eq!(read_beside(&sockets.path().join("pay-2.sock")), None);

@@ -1,7 +1,7 @@
 //! The message types for quorum tokens, approvals, challenges and key ownership.
 
 use serde::{Deserialize, Serialize};
-use strongroom_model::{Blob, Handle, KeyTerms, Library, Role, Service, UserName, at_most, limits};
+use strongroom_model::{Blob, Handle, KeyAcl, Library, Role, Service, UserName, at_most, limits};
 
 /// The default time for approving a quorum token, and again for using the approved token, in seconds.
 const DEFAULT_TOKEN_LIFETIME_SECS: u32 = 600;
@@ -13,9 +13,11 @@ pub struct Extras {
     #[serde(deserialize_with = "at_most::<{ limits::MAX_APPROVALS_SENT }, _, _>")]
     pub approvals: Vec<Approval>,
     /// The ACL of the key that the request creates.
-    pub terms: KeyTerms,
+    #[serde(rename = "terms")]
+    pub acl: KeyAcl,
     /// Whether the node should only check if AWS CloudHSM would accept the request, without executing it.
-    pub is_rehearsal: bool,
+    #[serde(rename = "is_rehearsal")]
+    pub is_dry_run: bool,
     /// The client library whose rules apply with the `cloudhsm` profile. The node doesn't verify this claim,
     /// just as a real HSM couldn't.
     pub library: Library,
@@ -172,5 +174,6 @@ pub struct Ownership {
     /// The crypto user who created the object, or `None` if it was created without a login.
     pub owner: Option<UserName>,
     /// The crypto users with whom the object is shared, and the object's quorum values.
-    pub terms: KeyTerms,
+    #[serde(rename = "terms")]
+    pub acl: KeyAcl,
 }

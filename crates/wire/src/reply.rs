@@ -5,7 +5,7 @@ use std::slice::from_ref;
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Blob, Error, MtlsEnforcement, ObjectInfo, Role, UserName, Value};
 
-use crate::calls::Judgement;
+use crate::calls::CallEvaluation;
 use crate::forecast::NoForecast;
 use crate::message::{ClusterInfo, Ticket};
 use crate::protocol::QuirkNames;
@@ -120,7 +120,7 @@ pub enum Response {
         key: Option<String>,
     },
     /// The fault plan's verdict on a call notification.
-    Verdict(Box<Judgement>),
+    Verdict(Box<CallEvaluation>),
     /// Like [`Self::Cluster`], for a cluster with quirks. Requires protocol 14.
     ClusterWithQuirks(Box<ClusterInfo>, QuirkNames),
     /// The result of a dry run that found no reason for CloudHSM to reject the request, but can't rule one

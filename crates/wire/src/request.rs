@@ -8,7 +8,7 @@ use strongroom_model::{
 
 #[cfg(doc)]
 use crate::Response;
-use crate::calls::{AnnouncedCall, CallRecord};
+use crate::calls::{CallNotification, CallRecord};
 use crate::failure_report::FailureReport;
 use crate::quorum::{ChallengeKind, OwnKey, SignedChallenge};
 
@@ -87,7 +87,7 @@ pub enum Request {
         /// The object to read.
         handle: Handle,
         /// The attributes to read.
-        #[serde(deserialize_with = "at_most::<{ limits::MAX_ASKED }, _, _>")]
+        #[serde(deserialize_with = "at_most::<{ limits::MAX_REQUESTED_ATTRIBUTES }, _, _>")]
         types: Vec<AttributeType>,
     },
     /// Changes attributes of an object (`C_SetAttributeValue`), and returns [`Response::Object`].
@@ -243,7 +243,8 @@ pub enum Request {
     /// Closes the session, which deletes its objects and operations on this node.
     CloseSession,
     /// Notifies the daemon that a PKCS#11 call is about to start, and returns [`Response::Verdict`].
-    Announce(AnnouncedCall),
+    #[serde(rename = "Announce")]
+    Notify(CallNotification),
     /// Adds a finished PKCS#11 call to the daemon's recording.
     Record(Box<CallRecord>),
     /// Authenticates the user for a single use of a key (`C_Login` with `CKU_CONTEXT_SPECIFIC`). The
@@ -435,7 +436,8 @@ pub enum Request {
     Ping,
     /// Returns, as [`Response::Found`], the objects of other users that [`Request::Find`] hides because the
     /// current crypto user has an object with the same label or ID.
-    FindNamesakes {
+    #[serde(rename = "FindNamesakes")]
+    FindDuplicates {
         /// The attributes that an object must have.
         template: Attributes,
         /// The pagination cursor: only objects with a higher handle are returned.
@@ -478,7 +480,7 @@ pub enum StreamKind {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_model::{KeyTerms, Value};
+    use strongroom_model::{KeyAcl, Value};
 
     use super::*;
     use crate::{Approval, Envelope, Extras, Signature, SignedChallenge, decode, encode};
@@ -505,8 +507,8 @@ mod tests {
         };
         assert!(info(signed(128)) && !info(signed(129)));
         let shared = |len| {
-            let terms = KeyTerms { share_with: vec![user.clone(); len], ..KeyTerms::default() };
-            Extras { terms, ..Extras::default() }
+            let acl = KeyAcl { share_with: vec![user.clone(); len], ..KeyAcl::default() };
+            Extras { acl, ..Extras::default() }
         };
         assert!(info(shared(1024)) && !info(shared(1025)));
 

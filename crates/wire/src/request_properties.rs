@@ -106,7 +106,7 @@ impl Request {
             Self::CloseSession                       => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::Confirm { .. }                     => (NO, Nothing, Never, Work::Password, None, DEVICE),
             // The next three requests aren't idempotent, because the daemon counts each one.
-            Self::Announce(_)                        => (NO, Nothing, Never, Work::Records, None, DEVICE),
+            Self::Notify(_)                          => (NO, Nothing, Never, Work::Records, None, DEVICE),
             Self::Record(_)                          => (NO, Nothing, Never, Work::Records, None, DEVICE),
             Self::ReportFailure(_)                   => (NO, Nothing, Never, Work::Records, None, DEVICE),
             Self::LastRemoval                        => (YES, Nothing, Never, Work::Records, None, DEVICE),
@@ -115,7 +115,7 @@ impl Request {
             Self::SetPin { .. }                      => (NO, Nothing, Never, Work::Password, None, DEVICE),
 
             Self::Find { .. }                        => (YES, Nothing, Never, Work::Records, None, DEVICE),
-            Self::FindNamesakes { .. }               => (YES, Nothing, Never, Work::Records, None, DEVICE),
+            Self::FindDuplicates { .. }              => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::Object { .. }                      => (YES, Nothing, IfSmall(0), Work::Records, None, OBJECT),
             Self::GetAttributes { .. }               => (YES, Nothing, Never, Work::Records, None, OBJECT),
             Self::SetAttributes { .. }               => (NO, Nothing, Never, Work::Records, None, OBJECT),
@@ -227,7 +227,7 @@ impl Request {
     #[inline]
     pub fn is_beside_call(&self, extras: Option<&Extras>) -> bool {
         matches!(self, Self::Ping | Self::Record(_) | Self::ReportFailure(_) | Self::LastRemoval)
-            || extras.is_some_and(|extras| extras.is_rehearsal)
+            || extras.is_some_and(|extras| extras.is_dry_run)
     }
 }
 

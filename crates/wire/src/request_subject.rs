@@ -33,7 +33,7 @@ impl Request {
             Self::Renew                               => call(C_Login).auxiliary(),
             Self::CloseSession                        => call(C_CloseSession).auxiliary(),
             Self::Confirm { key, .. }                 => call(C_Login).with_handle(*key),
-            Self::Announce(_) | Self::Record(_)       => named("trace record").auxiliary(),
+            Self::Notify(_) | Self::Record(_)         => named("trace record").auxiliary(),
             Self::ReportFailure(_)                    => named("trace errors").auxiliary(),
             Self::LastRemoval                         => call(C_GetSlotInfo).auxiliary(),
             Self::InitToken { .. }                    => call(C_InitToken),
@@ -41,7 +41,7 @@ impl Request {
             Self::SetPin { login, .. }                => call(C_SetPIN).with_login(login.user.as_ref()),
 
             Self::Find { .. }                         => call(C_FindObjects),
-            Self::FindNamesakes { .. }                => named("key list").auxiliary(),
+            Self::FindDuplicates { .. }               => named("key list").auxiliary(),
             Self::Object { handle }                   => call(C_GetAttributeValue).with_handle(*handle).auxiliary(),
             Self::GetAttributes { handle, .. }        => call(C_GetAttributeValue).with_handle(*handle),
             Self::SetAttributes { handle, .. }        => call(C_SetAttributeValue).with_handle(*handle),

@@ -1,11 +1,12 @@
 //! The handshake with a token's daemon in SoftHSM mode, which precedes each connection to the token's nodes.
 //!
-//! The daemon sends a [`Greeting`], the client sends a [`Request`], and the daemon finishes with an
-//! [`Answer`]. A daemon that is shutting down closes the connection instead.
+//! The daemon sends a [`Greeting`], the client sends a [`Request`], and the daemon finishes with a
+//! [`Response`]. A daemon that is shutting down closes the connection instead.
 //!
 //! The encoding of these messages never changes. `strongroom softhsm on` installs a copy of the module, and
 //! that copy must keep working after the command has been upgraded.
 
+use std::fmt;
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -24,10 +25,10 @@ pub const CLUSTER: &str = "token";
 pub const NODES: u16 = 2;
 /// The line that a new daemon sends to the process that started it, if the start succeeded.
 pub const READY: &str = "ready";
-/// The environment variable that contains [`Run::folder`].
+/// The environment variable that contains [`Run::directory`].
 pub const RUN_VARIABLE: &str = "STRONGROOM_SOFTHSM_RUN";
-/// The prefix of the name of [`Run::folder`], which is a subdirectory of the run's home directory.
-pub const RUN_FOLDER_PREFIX: &str = "softhsm-";
+/// The prefix of the name of [`Run::directory`], which is a subdirectory of the run's home directory.
+pub const RUN_DIRECTORY_PREFIX: &str = "softhsm-";
 /// The environment variable that contains [`Run::exploration`].
 pub const EXPLORE_VARIABLE: &str = "STRONGROOM_EXPLORE";
 
@@ -56,23 +57,36 @@ pub struct Request {
 /// An invocation of `strongroom run`, or a single run within `strongroom explore`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Run {
-    /// The directory with the run's settings.
-    pub folder: PathBuf,
+    /// The directory with the run's settings. Bookmark files store it as the JSON member `folder`.
+    #[serde(rename = "folder")]
+    pub directory: PathBuf,
     /// The directory in which `strongroom explore` assigns numbers to clusters.
     pub exploration: Option<PathBuf>,
 }
 
 /// The daemon's permission for the client to connect to the nodes.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Admission {
+pub struct Authorization {
     /// A `client.toml` whose first cluster has the options for this token, such as a twin.
     pub client_config: Option<PathBuf>,
     /// A warning that the client must print for the user.
     pub warning: Option<String>,
 }
 
-/// The daemon's last message of the handshake. An error is a single line for the user.
-pub type Answer = Result<Admission, String>;
+/// The daemon's reason for not authorizing a client, as a single line for the user.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct AuthorizationError(pub String);
+
+impl fmt::Display for AuthorizationError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for AuthorizationError {}
+
+/// The daemon's last message of the handshake.
+pub type Response = Result<Authorization, AuthorizationError>;
 
 /// Sends a handshake message, and wipes its encoding because it may contain a PIN.
 pub fn send(stream: &mut Stream, message: &impl Serialize) -> io::Result<()> {

@@ -6,6 +6,8 @@
 
 use std::ops::Range;
 
+use strongroom_model::Function;
+
 /// The name of the watch page's file, in the directory of the nodes' sockets.
 pub const WATCH_FILE: &str = "watch";
 
@@ -20,7 +22,7 @@ pub const REMOVALS_WORD: usize = 1;
 pub const FUNCTION_WORDS: Range<usize> = 2..66;
 
 /// The flag for a daemon in which some cluster has a fault plan. Clients must then send
-/// [`Request::Announce`](crate::Request::Announce) before each call.
+/// [`Request::Notify`](crate::Request::Notify) before each call.
 pub const HAS_PLAN: u32 = 1;
 /// The flag for a daemon that is recording calls. Clients must then send
 /// [`Request::Record`](crate::Request::Record) after each call.
@@ -39,8 +41,8 @@ pub const NEXT_PLAN: u32 = 1 << 8;
 ///
 /// The position comes from the FNV-1a hash of the function's name, so that all versions of the module and the
 /// daemon agree on it. A collision is harmless: clients would only send more notifications than necessary.
-pub fn function_bit(name: &str) -> (usize, u32) {
-    let hash = fnv1a(name);
+pub fn function_bit(function: Function) -> (usize, u32) {
+    let hash = fnv1a(function.name());
     let word = (hash / u32::BITS) as usize % FUNCTION_WORDS.len();
     (FUNCTION_WORDS.start + word, 1 << (hash % u32::BITS))
 }
@@ -59,7 +61,7 @@ mod tests {
 
     #[test]
     fn function_bits_stay_where_released_modules_read_them() {
-        assert_eq!(function_bit("C_Sign"), (58, 1 << 18));
-        assert_eq!(function_bit("C_GenerateKeyPair"), (61, 1 << 31));
+        assert_eq!(function_bit(Function::C_Sign), (58, 1 << 18));
+        assert_eq!(function_bit(Function::C_GenerateKeyPair), (61, 1 << 31));
     }
 }

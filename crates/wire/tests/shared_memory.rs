@@ -121,18 +121,18 @@ fn messages_of_all_lengths_pass_both_ways_and_are_wiped() {
 #[test]
 fn data_passes_both_ways_in_the_data_area_and_is_wiped() {
     let (mut node, mut client) = ends();
-    assert_eq!(client.memory_channel.data_room(), 0);
+    assert_eq!(client.memory_channel.max_payload_len(), 0);
     node.memory_channel.allow_data(usize::MAX);
-    assert_eq!(client.memory_channel.data_room(), DATA_CAPACITY);
+    assert_eq!(client.memory_channel.max_payload_len(), DATA_CAPACITY);
     let pass = |from: &mut End, to: &mut End, data: &[u8]| {
-        assert_eq!(from.memory_channel.data_room(), DATA_CAPACITY);
+        assert_eq!(from.memory_channel.max_payload_len(), DATA_CAPACITY);
         from.memory_channel.write_with_data(|| Some(&from.socket), b"frame", data).unwrap();
         assert_eq!(to.read_exact(5), b"frame");
         assert!(*to.memory_channel.take_data(None).unwrap().unwrap() == *data);
         assert!(to.memory_channel.take_data(None).unwrap().is_none());
     };
     for (request, answer) in [(1, 8193), (8192, 8191), (DATA_CAPACITY, 100_000)] {
-        assert_eq!(node.memory_channel.data_room(), 0, "the area is the client's until it sends data");
+        assert_eq!(node.memory_channel.max_payload_len(), 0, "the area is the client's until it sends data");
         pass(&mut client, &mut node, &some(request));
         pass(&mut node, &mut client, &some(answer));
         assert!(is_wiped(&node.memory), "of {request} and {answer}");
@@ -269,7 +269,10 @@ fn sleeping_readers_are_woken_and_no_wake_byte_remains() {
         }
     });
     assert!(begun.elapsed() < Duration::from_secs(8), "a reader was woken late: {:?}", begun.elapsed());
-    assert!(!client.socket.is_over() && !node.socket.is_over(), "a wake byte remains");
+    assert!(
+        !client.socket.is_closed_or_readable() && !node.socket.is_closed_or_readable(),
+        "a wake byte remains"
+    );
 }
 
 #[test]
@@ -307,7 +310,10 @@ fn a_reader_near_its_waker_sleeps_on_the_socket_only() {
         }
         client.write(b"next").unwrap();
     });
-    assert!(!client.socket.is_over() && !node.socket.is_over(), "a wake byte remains");
+    assert!(
+        !client.socket.is_closed_or_readable() && !node.socket.is_closed_or_readable(),
+        "a wake byte remains"
+    );
 }
 
 #[test]

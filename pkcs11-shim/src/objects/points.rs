@@ -4,7 +4,7 @@
 
 use strongroom_client::EcPoint;
 use strongroom_model::{AttributeType, Handle, KeyType, Value};
-use strongroom_twin::{Word, point};
+use strongroom_twin::{Keyword, point};
 use strongroom_wire::AttributeResult;
 
 use crate::slot::Slot;
@@ -23,8 +23,8 @@ pub(super) fn convert(slot: &Slot, handle: Handle, results: &mut [(AttributeType
 
 fn encode(form: EcPoint, point: &[u8]) -> Vec<u8> {
     let form = match form {
-        EcPoint::Raw => Word::RawPoint,
-        EcPoint::Der => Word::DerPoint,
+        EcPoint::Raw => Keyword::RawPoint,
+        EcPoint::Der => Keyword::DerPoint,
     };
     point::convert(point, form)
 }

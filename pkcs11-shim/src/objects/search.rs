@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use cryptoki_sys::{CK_OBJECT_HANDLE, CK_ULONG};
-use strongroom_client::{Patience, Route, SendOptions};
+use strongroom_client::{ReconnectPolicy, Route, SendOptions};
 use strongroom_model::{Error, Handle, Profile, Result, ReturnCode, Role, UnusualAnswer};
 use strongroom_wire::{Request, Response};
 
@@ -115,7 +115,8 @@ impl Search {
         let Some(search) = self.node_searches.iter_mut().find(|search| search.has_more()) else {
             return Ok(());
         };
-        let mut objects = search.ask(|request, route, retry| send_search(session, request, route, retry))?;
+        let mut objects =
+            search.fetch_page(|request, route, retry| send_search(session, request, route, retry))?;
 
         // A security officer may see only public objects (PKCS#11 usage guide, "Read/write session states").
         // Nodes also show private objects to officers, because `strongroom key` needs them.
@@ -137,12 +138,18 @@ impl Search {
 
 /// Sends one request of a search. [`Session::call`] always waits for a reconnect, so a request that must not
 /// wait goes directly to the client.
-fn send_search(session: &Session, request: &Request, route: Route, retry: Patience) -> Result<Response> {
-    if retry == Patience::Reconnect {
+fn send_search(
+    session: &Session,
+    request: &Request,
+    route: Route,
+    retry: ReconnectPolicy,
+) -> Result<Response> {
+    if retry == ReconnectPolicy::Reconnect {
         return session.call(route, request);
     }
 
-    let options = SendOptions { route, session: session.handle(), patience: retry, ..SendOptions::default() };
+    let options =
+        SendOptions { route, session: session.handle(), reconnect: retry, ..SendOptions::default() };
     let reply = session.client().send(request, options)?;
     call_details::record_request(session, request, &[], Some(&reply));
     Ok(reply.response)

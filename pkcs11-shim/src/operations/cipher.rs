@@ -5,7 +5,7 @@
 //! small for such a plaintext, the module keeps the plaintext for the next call, and doesn't decrypt twice.
 
 use strongroom_model::{Algorithm, Blob, Error, Handle, Result, ReturnCode};
-use strongroom_wire::{Destination, LONG, Request};
+use strongroom_wire::{Destination, MIN_LONG_DATA_LEN, Request};
 
 use super::checked_key::CheckedKey;
 use super::generated_iv::IvWriteback;
@@ -115,7 +115,8 @@ impl CipherOperation {
         }
 
         // For long data, the client can write the output directly to the application's buffer.
-        let can_skip_copy = (LONG..=MAX_CHUNK).contains(&data.len()) && self.iv_writeback.is_none();
+        let can_skip_copy =
+            (MIN_LONG_DATA_LEN..=MAX_CHUNK).contains(&data.len()) && self.iv_writeback.is_none();
         let output = if can_skip_copy {
             let destination = out.destination(data)?;
             let output = self.send_in_one_request(nodes, Blob::new(), data, destination.as_ref())?;

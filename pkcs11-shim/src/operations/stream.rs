@@ -3,7 +3,7 @@
 
 use strongroom_client::NodeResponse;
 use strongroom_model::{Blob, NodeId, Result};
-use strongroom_wire::{LONG, Operation, Request, Response, StreamKind, UnexpectedResponse};
+use strongroom_wire::{MIN_LONG_DATA_LEN, Operation, Request, Response, StreamKind, UnexpectedResponse};
 
 use super::{Nodes, Route};
 
@@ -98,7 +98,7 @@ impl Stream {
 /// Returns short data as a copy for the request, and long data as a slice to send alongside the request. The
 /// other value is empty. Long data isn't copied, because copying it takes as long as encrypting it.
 pub(super) fn split_data(data: &[u8]) -> (Blob, &[u8]) {
-    if data.len() < LONG { (Blob::from(data), &[]) } else { (Blob::new(), data) }
+    if data.len() < MIN_LONG_DATA_LEN { (Blob::from(data), &[]) } else { (Blob::new(), data) }
 }
 
 /// Returns the bytes in a response. A response that only reports success yields an empty blob.

@@ -14,7 +14,7 @@ pub(crate) mod other_slots;
 use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
-use strongroom_client::process_log::tell_user;
+use strongroom_client::process_log::report_to_user;
 use strongroom_client::{Client, ClusterConfig, SendOptions};
 use strongroom_model::{Error, Limits, Profile, ProfileSettings, Result, ReturnCode, Role};
 use strongroom_wire::{ClusterInfo, MechanismEntry, Request};
@@ -79,7 +79,7 @@ impl Slot {
                 .map_err(Error::from)
                 .and_then(|config| Self::from_clusters(config.clusters, config_path.as_ref()));
             if let Err(error) = &slots {
-                tell_user(format_args!("C_Initialize: {}", error.message));
+                report_to_user(format_args!("C_Initialize: {}", error.message));
             }
             return slots;
         }
@@ -230,7 +230,7 @@ impl Slot {
     ///
     /// `CKR_TOKEN_NOT_PRESENT` if no node can be reached.
     pub(crate) fn cluster_info(&self) -> Result<Arc<ClusterInfo>> {
-        self.client()?.probe_patiently()
+        self.client()?.probe_with_reconnect()
     }
 
     /// Returns whether a node of the cluster can be reached. If not, logs the cause, because an empty slot
@@ -367,5 +367,5 @@ impl Slot {
 }
 
 fn new_client(cluster: ClusterConfig) -> Arc<Client> {
-    Arc::new(Client::new(cluster).log_to(log::of_client))
+    Arc::new(Client::new(cluster).log_to(log::write_client_message))
 }

@@ -258,7 +258,7 @@ fn print_once(message: &str) {
     // A forked child may have copied the mutex in the locked state, so waiting for it could block forever.
     let is_new = PRINTED.try_lock().map_or(true, |mut printed| printed.insert(message.to_owned()));
     if is_new {
-        process_log::tell_user(format_args!("{message}"));
+        process_log::report_to_user(format_args!("{message}"));
     }
 }
 

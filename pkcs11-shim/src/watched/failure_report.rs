@@ -16,7 +16,7 @@ impl WatchedCall<'_> {
     pub(crate) fn report_failure(&mut self, error: &Error) {
         let function = self.call.function();
         let request_failure = Failure::take().unwrap_or(Failure::new(function.name(), error.code));
-        let fault = self.clusters.iter().find_map(|(_, facts)| facts.fault);
+        let fault = self.clusters.iter().find_map(|(_, context)| context.fault);
 
         // Applications try `C_GetInterface` from the newest version down, so its errors are expected too.
         let is_expected =
@@ -67,7 +67,7 @@ impl WatchedCall<'_> {
     /// Returns the clients of the call's slot. A call without a slot concerns the cluster whose fault hit the
     /// call, or else all clusters.
     fn concerned_clients(&mut self) -> Vec<Arc<Client>> {
-        if let Some((client, _)) = self.clusters.iter().find(|(_, facts)| facts.fault.is_some()) {
+        if let Some((client, _)) = self.clusters.iter().find(|(_, context)| context.fault.is_some()) {
             return vec![client.clone()];
         }
 

@@ -47,7 +47,7 @@ impl ResourceManager {
         self.with_records(caller, |resources, now| {
             let requester = Owner::from(caller);
             let mut backups = Vec::new();
-            for archive in self.plane.images() {
+            for archive in self.plane.archives() {
                 let Some(owner) = resources.owner_of(&archive) else { continue };
                 let is_listed = if input.shared == Some(true) {
                     self.is_shared(resources, caller, &owner, &archive, now, &SharedAction::Describe)
@@ -78,7 +78,7 @@ impl ResourceManager {
     ) -> Result<Backup, Exception> {
         self.with_records(caller, |resources, now| {
             let archive = self.own_ready_backup(resources, now, caller, &input.backup_id, "be modified")?;
-            let archive = self.plane.keep_image(&archive.id, input.never_expires)?;
+            let archive = self.plane.keep_archive(&archive.id, input.never_expires)?;
             self.own_backup_view(resources, caller, &archive, now)
         })
     }
@@ -92,7 +92,7 @@ impl ResourceManager {
         self.with_records(caller, |resources, now| {
             let archive = self.own_ready_backup(resources, now, caller, &input.backup_id, "be deleted")?;
             let delete_at = to_unix_seconds(now.plus_seconds(DELETION_WINDOW));
-            let archive = self.plane.delete_image(&archive.id, delete_at)?;
+            let archive = self.plane.delete_archive(&archive.id, delete_at)?;
             self.own_backup_view(resources, caller, &archive, now)
         })
     }
@@ -107,7 +107,7 @@ impl ResourceManager {
             let archive = self.own_backup(resources, now, caller, &input.backup_id)?;
             self.require_backup_state(&archive, now, BackupState::PendingDeletion, "be restored")?;
 
-            let archive = self.plane.undelete_image(&archive.id)?;
+            let archive = self.plane.undelete_archive(&archive.id)?;
             self.own_backup_view(resources, caller, &archive, now)
         })
     }
@@ -121,7 +121,7 @@ impl ResourceManager {
         id: &BackupId,
     ) -> Result<BackupInfo, Exception> {
         let requester = Owner::from(caller);
-        let found = self.plane.images().into_iter().find(|archive| {
+        let found = self.plane.archives().into_iter().find(|archive| {
             archive.id == id.as_str()
                 && resources.owner_of(archive).as_ref() == Some(&requester)
                 && self.backup_state(archive, now) != BackupState::Deleted
@@ -168,7 +168,7 @@ impl ResourceManager {
     /// Deletes an archive without the seven-day window, after the operation that created it has failed. If
     /// the deletion fails too, a later sweep deletes the archive.
     pub(super) fn discard_archive(&self, id: &str, now: Timestamp) {
-        if let Err(error) = self.plane.delete_image(id, to_unix_seconds(now.min(self.clock.confirmed()))) {
+        if let Err(error) = self.plane.delete_archive(id, to_unix_seconds(now.min(self.clock.confirmed()))) {
             tracing::warn!("the unneeded image {id} can't be deleted, retrying: {error}");
         }
     }

@@ -29,7 +29,7 @@ impl ResourceManager {
     ) -> Result<DestinationBackup, Exception> {
         let CopyPlan { source, origin, tags } =
             self.with_records(caller, |resources, now| self.plan_copy(resources, now, caller, &input))?;
-        let copy = self.plane.copy_image(&source.id, origin)?;
+        let copy = self.plane.copy_archive(&source.id, origin)?;
 
         if !tags.is_empty() {
             let saved = self.with_records(caller, |resources, _| {

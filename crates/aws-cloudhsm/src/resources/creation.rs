@@ -57,7 +57,7 @@ impl ResourceManager {
         self.progress.lock().seeding.remove(id.as_str());
 
         if created.is_ok() {
-            self.plane.govern(&[id.as_str().to_owned()]);
+            self.plane.manage_retention(&[id.as_str().to_owned()]);
         } else if let Ok(Some(seed)) = seed {
             self.discard_archive(&seed.archive.id, self.clock.now());
         }
@@ -171,7 +171,7 @@ impl ResourceManager {
         reference: &BackupRef,
     ) -> Result<(BackupInfo, BackupId), Exception> {
         let (location, id) = reference.parts();
-        let id: BackupId = id.parse().map_err(errors::invalid)?;
+        let id = id.parse::<BackupId>().map_err(|error| errors::invalid(error.to_string()))?;
         if let Some((region, _)) = location
             && region != caller.region.as_str()
         {
@@ -204,7 +204,7 @@ impl ResourceManager {
         arn: &BackupRef,
         id: &BackupId,
     ) -> Result<BackupInfo, Exception> {
-        let shared = self.plane.images().into_iter().find(|archive| {
+        let shared = self.plane.archives().into_iter().find(|archive| {
             archive.id == id.as_str()
                 && resources.owner_of(archive).is_some_and(|owner| {
                     owner.backup_arn(&archive.id) == arn.as_str()
@@ -231,7 +231,7 @@ impl ResourceManager {
             copied: to_unix_seconds(plan.record.created),
             seed_of: Some(plan.record.id.as_str().to_owned()),
         };
-        let archive = self.plane.copy_image(&source.id, origin)?;
+        let archive = self.plane.copy_archive(&source.id, origin)?;
         Ok(Some(Seed { archive, certificate }))
     }
 }

@@ -27,7 +27,7 @@ pub trait DataPlane: Send + Sync {
 
     /// Returns whether a cluster exists but can't be served, for example because its store is corrupt.
     /// [`Self::nodes`] returns `None` for such a cluster, but no backup may be restored in its place.
-    fn is_unserved(&self, _cluster: &str) -> bool {
+    fn is_unavailable(&self, _cluster: &str) -> bool {
         false
     }
 
@@ -110,7 +110,7 @@ pub trait DataPlane: Send + Sync {
     ///
     /// # Errors
     ///
-    /// Returns [`DataPlaneError::Refused`] if the certificates are invalid. The cluster is then unchanged.
+    /// Returns [`DataPlaneError::Rejected`] if the certificates are invalid. The cluster is then unchanged.
     fn initialize(&self, cluster: &str, signed: &str, anchor: &str) -> Result<(), DataPlaneError>;
 
     /// Returns whether a cluster has its first officer.
@@ -132,7 +132,7 @@ pub trait DataPlane: Send + Sync {
     fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, DataPlaneError>;
 
     /// Returns all archives, oldest first. A copy is never listed before its source.
-    fn images(&self) -> Vec<Arc<BackupInfo>>;
+    fn archives(&self) -> Vec<Arc<BackupInfo>>;
 
     /// Returns the cluster certificate in an archive as PEM, or `None` if the cluster had no certificate.
     ///
@@ -146,32 +146,32 @@ pub trait DataPlane: Send + Sync {
     /// # Errors
     ///
     /// After an error, no copy exists.
-    fn copy_image(&self, archive: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError>;
+    fn copy_archive(&self, archive: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError>;
 
     /// Schedules the deletion of an archive for the time `at`, in seconds since 1970.
     ///
     /// # Errors
     ///
     /// After an error, the archive is unchanged.
-    fn delete_image(&self, archive: &str, at: u64) -> Result<BackupInfo, DataPlaneError>;
+    fn delete_archive(&self, archive: &str, at: u64) -> Result<BackupInfo, DataPlaneError>;
 
     /// Cancels the scheduled deletion of an archive.
     ///
     /// # Errors
     ///
     /// After an error, the archive is unchanged.
-    fn undelete_image(&self, archive: &str) -> Result<BackupInfo, DataPlaneError>;
+    fn undelete_archive(&self, archive: &str) -> Result<BackupInfo, DataPlaneError>;
 
     /// Sets whether an archive is exempt from the retention policy.
     ///
     /// # Errors
     ///
     /// After an error, the archive is unchanged.
-    fn keep_image(&self, archive: &str, forever: bool) -> Result<BackupInfo, DataPlaneError>;
+    fn keep_archive(&self, archive: &str, forever: bool) -> Result<BackupInfo, DataPlaneError>;
 
     /// Stops the data plane from expiring the backups of these clusters, because the resource manager applies
     /// their retention policies.
-    fn govern(&self, clusters: &[String]);
+    fn manage_retention(&self, clusters: &[String]);
 }
 
 /// A node of a cluster, with its location and health.
@@ -182,16 +182,16 @@ pub struct PlacedNode {
     /// The address at which clients reach the node, on port 2223.
     pub address: Ipv4Addr,
     /// Whether the node is running and up to date.
-    pub is_well: bool,
+    pub is_healthy: bool,
     /// Whether the node runs on this machine.
-    pub is_here: bool,
+    pub is_local: bool,
 }
 
 /// Why a data plane didn't execute a call. The message says what happened and what to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DataPlaneError {
     /// The request is invalid, or the API's caller must change something first.
-    Refused(String),
+    Rejected(String),
     /// Strongroom or its machine failed.
     Failed(String),
 }
@@ -199,7 +199,7 @@ pub enum DataPlaneError {
 impl fmt::Display for DataPlaneError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Refused(message) | Self::Failed(message) => f.write_str(message),
+            Self::Rejected(message) | Self::Failed(message) => f.write_str(message),
         }
     }
 }
@@ -217,7 +217,7 @@ pub(super) fn from_unix_seconds(seconds: u64) -> Timestamp {
 impl From<DataPlaneError> for Exception {
     fn from(error: DataPlaneError) -> Self {
         match error {
-            DataPlaneError::Refused(message) => errors::invalid(message),
+            DataPlaneError::Rejected(message) => errors::invalid(message),
             DataPlaneError::Failed(message) => {
                 tracing::error!("a call of the AWS API failed: {message}");
                 errors::internal(message)

@@ -27,12 +27,12 @@ impl ResourceManager {
         }
 
         // `save` logs its own error, and the next sweep tries again.
-        let archives = self.plane.images();
+        let archives = self.plane.archives();
         let removals = obsolete_records(resources, &archives, now);
         let _ = save(resources, removals);
 
         for (archive, delete_at) in self.expired_archives(resources, &archives, now) {
-            match self.plane.delete_image(&archive.id, to_unix_seconds(delete_at)) {
+            match self.plane.delete_archive(&archive.id, to_unix_seconds(delete_at)) {
                 Ok(_) => tracing::info!("backup {} of cluster {} has expired", archive.id, archive.cluster),
                 Err(error) => {
                     tracing::warn!("backup {} has expired, but can't be deleted: {error}", archive.id)

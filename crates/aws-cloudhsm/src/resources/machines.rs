@@ -34,7 +34,7 @@ impl ResourceManager {
         let Some(this_machine) = self.own_machine() else { return Ok(()) };
 
         // This change is part of the daemon's start, which must not wait until other machines have seen it.
-        let saved = self.records.change_unsettled(|resources| {
+        let saved = self.records.change_unsynced(|resources| {
             let mut adopted = Vec::new();
             for record in resources.clusters.values() {
                 if record.hsms.iter().all(|hsm| hsm.machine.is_some()) {

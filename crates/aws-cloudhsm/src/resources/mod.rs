@@ -36,7 +36,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use strongroom_aws::{CallCounts, Caller, Exception, HostedService, ServiceTrouble, Worker, lasts};
+use strongroom_aws::{CallCounts, Caller, Exception, HostedService, ServiceProblem, Worker, lasts};
 use strongroom_store::{Export, Records, RecordsError, Store};
 
 use crate::errors;
@@ -99,7 +99,7 @@ impl ResourceManager {
         config: ResourceConfig,
     ) -> Result<Self, RecordsError> {
         let records = Records::open(store, Resources::new(&plane))?;
-        let known_archives = plane.images().into_iter().map(|archive| archive.id.clone()).collect();
+        let known_archives = plane.archives().into_iter().map(|archive| archive.id.clone()).collect();
 
         let manager = Self {
             config,
@@ -208,7 +208,7 @@ impl ResourceManager {
 
         // While an HSM is being created or deleted, the data plane can be ahead of the HSM's record.
         let id = cluster.id.as_str();
-        self.plane.nodes(id).is_some() || self.plane.is_unserved(id)
+        self.plane.nodes(id).is_some() || self.plane.is_unavailable(id)
     }
 }
 
@@ -257,14 +257,14 @@ impl HostedService for ResourceManager {
     }
 
     /// Returns a problem for each HSM whose node can't be created or removed.
-    fn troubles(&self) -> Vec<ServiceTrouble> {
+    fn problems(&self) -> Vec<ServiceProblem> {
         let resources = self.records.read();
         let mut problems = Vec::new();
         for cluster in resources.clusters.values() {
             for hsm in &cluster.hsms {
                 let Some(cause) = hsm.message.clone() else { continue };
                 let text = format!("The HSM {} is stuck", hsm.id);
-                problems.push(ServiceTrouble { cluster: cluster.id.to_string(), text, cause, since: None });
+                problems.push(ServiceProblem { cluster: cluster.id.to_string(), text, cause, since: None });
             }
         }
         problems

@@ -80,7 +80,7 @@ impl Policy {
         let account = Caller::new(caller.account.clone(), caller.region.clone(), "");
 
         action.names().iter().any(|action| {
-            let request = AccessRequest { caller: &account, action, resource: arn, facts: &|_| None };
+            let request = AccessRequest { caller: &account, action, resource: arn, context: &|_| None };
             self.0.decide(&request) == Decision::Allowed
         })
     }

@@ -49,7 +49,7 @@ impl ResourceManager {
         record.hsms.retain(|hsm| hsm.node.is_none_or(|node| nodes.iter().any(|placed| placed.node == node)));
 
         for placed in nodes {
-            let machine = if placed.is_here { self.own_machine() } else { None };
+            let machine = if placed.is_local { self.own_machine() } else { None };
             if let Some(hsm) = record.hsms.iter_mut().find(|hsm| hsm.node == Some(placed.node)) {
                 hsm.address = Some(placed.address);
                 hsm.machine = machine.or(hsm.machine.take());

@@ -80,7 +80,7 @@ impl RecordSet for Resources {
     }
 
     fn caught_up(&self) {
-        self.plane.govern(&self.clusters.keys().cloned().collect::<Vec<_>>());
+        self.plane.manage_retention(&self.clusters.keys().cloned().collect::<Vec<_>>());
     }
 }
 

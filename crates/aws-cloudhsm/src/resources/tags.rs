@@ -36,7 +36,7 @@ impl ResourceManager {
     /// Copies a cluster's current tags to each of its new backups. Older backups and copies keep their own
     /// tags.
     pub(super) fn tag_new_backups(&self, resources: &mut Attempt<'_>) {
-        let archives = self.plane.images();
+        let archives = self.plane.archives();
         let mut entries = Vec::new();
         for archive in &archives {
             let is_known = self.progress.lock().known_archives.contains(&archive.id);
@@ -101,7 +101,8 @@ impl ResourceManager {
             return Ok(resources.cluster(caller, &cluster_id)?.tags.clone());
         }
 
-        let backup_id: BackupId = id.as_str().parse().map_err(errors::invalid)?;
+        let backup_id =
+            id.as_str().parse::<BackupId>().map_err(|error| errors::invalid(error.to_string()))?;
         let archive = self.own_backup(resources, now, caller, &backup_id)?;
         Ok(resources.backup_tags(&archive.id))
     }

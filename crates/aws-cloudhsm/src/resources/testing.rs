@@ -210,7 +210,7 @@ impl World {
     fn cluster(&mut self, name: &str) -> Result<&mut Cluster, DataPlaneError> {
         self.clusters
             .get_mut(name)
-            .ok_or_else(|| DataPlaneError::Refused(format!("there is no cluster {name}")))
+            .ok_or_else(|| DataPlaneError::Rejected(format!("there is no cluster {name}")))
     }
 
     fn archive(&self, id: &str) -> Result<(BackupInfo, Content), DataPlaneError> {
@@ -221,7 +221,7 @@ impl World {
         self.counter += 1;
         let [.., high, low] = self.counter.to_be_bytes();
         let address = address.unwrap_or(Ipv4Addr::new(127, 7, high, low));
-        PlacedNode { node: NodeId(node), address, is_well: true, is_here: true }
+        PlacedNode { node: NodeId(node), address, is_healthy: true, is_local: true }
     }
 
     fn add_archive(&mut self, archive: BackupInfo, content: Content) -> BackupInfo {
@@ -241,7 +241,7 @@ impl World {
 }
 
 fn no_archive(id: &str) -> DataPlaneError {
-    DataPlaneError::Refused(format!("there is no image {id}"))
+    DataPlaneError::Rejected(format!("there is no image {id}"))
 }
 
 impl DataPlane for MemoryPlane {
@@ -253,12 +253,12 @@ impl DataPlane for MemoryPlane {
 
         let mut nodes = world.clusters.get(cluster)?.nodes.clone();
         for placed in &mut nodes {
-            placed.is_well = !world.degraded.contains(&(cluster.to_owned(), placed.node));
+            placed.is_healthy = !world.degraded.contains(&(cluster.to_owned(), placed.node));
         }
         Some(nodes)
     }
 
-    fn is_unserved(&self, _cluster: &str) -> bool {
+    fn is_unavailable(&self, _cluster: &str) -> bool {
         self.world.lock().unavailable
     }
 
@@ -350,7 +350,7 @@ impl DataPlane for MemoryPlane {
     fn initialize(&self, cluster: &str, signed: &str, anchor: &str) -> Result<(), DataPlaneError> {
         self.world.lock().check()?;
         if signed == anchor {
-            return Err(DataPlaneError::Refused("SignedCert and TrustAnchor are the same".to_owned()));
+            return Err(DataPlaneError::Rejected("SignedCert and TrustAnchor are the same".to_owned()));
         }
 
         self.change(cluster, |content| content.certificate = Some(signed.to_owned()));
@@ -399,7 +399,7 @@ impl DataPlane for MemoryPlane {
         Ok(world.add_archive(archive, content))
     }
 
-    fn images(&self) -> Vec<Arc<BackupInfo>> {
+    fn archives(&self) -> Vec<Arc<BackupInfo>> {
         self.world.lock().archives.iter().map(|(archive, _)| Arc::new(archive.clone())).collect()
     }
 
@@ -408,7 +408,7 @@ impl DataPlane for MemoryPlane {
         Ok(content.certificate)
     }
 
-    fn copy_image(&self, archive: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError> {
+    fn copy_archive(&self, archive: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError> {
         let _copies = self.copies.lock();
         let mut world = self.world.lock();
         world.check()?;
@@ -423,17 +423,17 @@ impl DataPlane for MemoryPlane {
         Ok(world.add_archive(copy, content))
     }
 
-    fn delete_image(&self, archive: &str, at: u64) -> Result<BackupInfo, DataPlaneError> {
+    fn delete_archive(&self, archive: &str, at: u64) -> Result<BackupInfo, DataPlaneError> {
         self.change_archive(archive, |archive| archive.delete_at = Some(at))
     }
 
-    fn undelete_image(&self, archive: &str) -> Result<BackupInfo, DataPlaneError> {
+    fn undelete_archive(&self, archive: &str) -> Result<BackupInfo, DataPlaneError> {
         self.change_archive(archive, |archive| archive.delete_at = None)
     }
 
-    fn keep_image(&self, archive: &str, forever: bool) -> Result<BackupInfo, DataPlaneError> {
+    fn keep_archive(&self, archive: &str, forever: bool) -> Result<BackupInfo, DataPlaneError> {
         self.change_archive(archive, |archive| archive.never_expires = forever)
     }
 
-    fn govern(&self, _clusters: &[String]) {}
+    fn manage_retention(&self, _clusters: &[String]) {}
 }

@@ -74,7 +74,7 @@ pub(super) fn hsm_view(cluster: &ClusterRecord, hsm: &HsmRecord, nodes: Option<&
         // Another machine has just created the first node, and this machine hasn't opened the cluster yet.
         // The HSM isn't reported as active until this machine can return the cluster's certificates.
         HsmState::Active if nodes.is_none() && hsm.machine.is_some() => (HsmState::CreateInProgress, None),
-        HsmState::Active if !node.is_some_and(|node| node.is_well) => (
+        HsmState::Active if !node.is_some_and(|node| node.is_healthy) => (
             HsmState::Degraded,
             Some("The HSM's node is stopped, disconnected, or not up to date.".to_owned()),
         ),

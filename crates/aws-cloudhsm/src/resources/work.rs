@@ -144,7 +144,7 @@ impl ResourceManager {
     /// for a cluster without nodes.
     pub(super) fn check_available(&self, cluster: &ClusterRecord) -> Result<(), DataPlaneError> {
         let id = cluster.id.as_str();
-        if self.plane.is_unserved(id) {
+        if self.plane.is_unavailable(id) {
             let message = format!("the daemon can't serve cluster {id}: `strongroom status` says why");
             return Err(DataPlaneError::Failed(message));
         }
@@ -241,7 +241,7 @@ impl ResourceManager {
         let nodes = self.plane.nodes(cluster.id.as_str())?;
         nodes
             .into_iter()
-            .find(|placed| placed.is_here && cluster.hsms.iter().all(|hsm| hsm.node != Some(placed.node)))
+            .find(|placed| placed.is_local && cluster.hsms.iter().all(|hsm| hsm.node != Some(placed.node)))
     }
 
     /// Removes the node of an HSM, if the node still exists. Removing the last node closes the cluster, whose
@@ -269,13 +269,13 @@ impl ResourceManager {
     /// seed.
     pub(super) fn newest_archive(&self, cluster: &ClusterRecord) -> Result<BackupInfo, DataPlaneError> {
         let id = cluster.id.as_str();
-        let mut archives = self.plane.images();
+        let mut archives = self.plane.archives();
         archives.retain(|archive| match &archive.origin {
             None => archive.cluster == id,
             Some(origin) => origin.seed_of.as_deref() == Some(id),
         });
         if archives.is_empty() {
-            return Err(DataPlaneError::Refused(format!(
+            return Err(DataPlaneError::Rejected(format!(
                 "cluster {id} has no HSMs and no backup to restore it from: create another cluster"
             )));
         }
@@ -284,7 +284,7 @@ impl ResourceManager {
         // backups.
         let newest = archives.into_iter().rfind(|archive| archive.delete_at.is_none());
         newest.map(Arc::unwrap_or_clone).ok_or_else(|| {
-            DataPlaneError::Refused(format!(
+            DataPlaneError::Rejected(format!(
                 "cluster {id} has no HSMs, and all its backups are being deleted: call RestoreBackup for the newest, then \
                  CreateHsm"
             ))

@@ -1,6 +1,7 @@
 //! The inputs and outputs of the operations on clusters.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -206,14 +207,12 @@ impl RetentionDays {
 }
 
 impl TryFrom<String> for RetentionDays {
-    type Error = String;
+    type Error = RetentionDaysError;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, RetentionDaysError> {
         match text.parse() {
             Ok(days @ 7..=379) => Ok(Self(days)),
-            _ => Err(format!(
-                "{text:?} isn't a retention period: use a number of days from 7 to 379, as a string"
-            )),
+            _ => Err(RetentionDaysError(text)),
         }
     }
 }
@@ -223,3 +222,15 @@ impl From<RetentionDays> for String {
         days.0.to_string()
     }
 }
+
+/// A string that isn't a number of days in the range of [`RetentionDays`].
+#[derive(Debug, PartialEq, Eq)]
+pub struct RetentionDaysError(String);
+
+impl fmt::Display for RetentionDaysError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{:?} isn't a retention period: use a number of days from 7 to 379, as a string", self.0)
+    }
+}
+
+impl std::error::Error for RetentionDaysError {}

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-use strongroom_aws::Text;
+use strongroom_aws::{Text, TextError};
 
 use crate::constraints;
 
@@ -27,21 +27,19 @@ macro_rules! ids {
         }
 
         impl FromStr for $name {
-            type Err = String;
+            type Err = TextError;
 
-            fn from_str(text: &str) -> Result<Self, String> {
+            fn from_str(text: &str) -> Result<Self, TextError> {
                 Self::try_from(text.to_owned())
             }
         }
 
         impl TryFrom<String> for $name {
-            type Error = String;
+            type Error = TextError;
 
-            fn try_from(text: String) -> Result<Self, String> {
-                match Self::TEXT.violation(&text) {
-                    None => Ok(Self(text)),
-                    Some(violation) => Err(format!("{text:?} {violation}")),
-                }
+            fn try_from(text: String) -> Result<Self, TextError> {
+                Self::TEXT.check(&text)?;
+                Ok(Self(text))
             }
         }
 

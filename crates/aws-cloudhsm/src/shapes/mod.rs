@@ -17,7 +17,7 @@ pub use clusters::*;
 pub use enums::*;
 pub use hsms::*;
 pub use ids::*;
-pub use paging::{Page, Position};
+pub use paging::{Page, Position, PositionError};
 pub use policies::*;
 pub use strongroom_aws::{Region, Timestamp};
 pub use tags::*;

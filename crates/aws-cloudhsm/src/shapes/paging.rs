@@ -1,5 +1,6 @@
 //! Pages of lists, and the positions at which pages end.
 
+use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
@@ -28,22 +29,22 @@ pub struct Position {
 }
 
 impl FromStr for Position {
-    type Err = String;
+    type Err = PositionError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, PositionError> {
         if let Some((millis, id)) = text.split_once(' ')
             && let Ok(millis) = millis.parse()
         {
             return Ok(Self { created: Timestamp::from_millis(millis), id: id.to_owned() });
         }
-        Err("isn't a position in a list".to_owned())
+        Err(PositionError)
     }
 }
 
 impl TryFrom<String> for Position {
-    type Error = String;
+    type Error = PositionError;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, PositionError> {
         text.parse()
     }
 }
@@ -53,3 +54,15 @@ impl From<Position> for String {
         format!("{} {}", position.created.millis(), position.id)
     }
 }
+
+/// A string that isn't a [`Position`]: a time in milliseconds, a space, and an ID.
+#[derive(Debug, PartialEq, Eq)]
+pub struct PositionError;
+
+impl fmt::Display for PositionError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("isn't a position in a list")
+    }
+}
+
+impl std::error::Error for PositionError {}

@@ -311,7 +311,7 @@ fn invalid_configuration_is_refused() {
     let refused = |config: ApiConfig, part: &str| {
         let echo = std::sync::Arc::new(crate::echo::Echo::default());
         match ApiServer::start(config, api(echo)) {
-            Err(StartError::Config(problem)) => assert!(problem.contains(part), "{problem}"),
+            Err(StartError::Config(problem)) => assert!(problem.to_string().contains(part), "{problem}"),
             other => panic!("{part}: {other:?}"),
         }
     };

@@ -46,7 +46,7 @@ impl Echo {
     }
 }
 
-pub(crate) fn id<T: std::str::FromStr<Err = String>>(text: &str) -> T {
+pub(crate) fn id<T: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> T {
     text.parse().unwrap()
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use strongroom_aws::{ApiConfig, ApiServer, Credential, Unserved};
-use strongroom_aws_cloudhsm::{API, OPERATIONS, unserved};
+use strongroom_aws::{ApiConfig, ApiServer, Credential, UnavailableService};
+use strongroom_aws_cloudhsm::{API, OPERATIONS, unavailable};
 
 use crate::http::{Reply, Server, config, json_request};
 
@@ -29,7 +29,7 @@ fn dropped_server_releases_services_and_address_despite_idle_clients() {
 
 #[test]
 fn unserved_api_fails_calls_with_its_own_exception_and_the_cause() {
-    let server = ApiServer::start(config(), vec![unserved("db is damaged".to_owned())]).unwrap();
+    let server = ApiServer::start(config(), vec![unavailable("db is damaged".to_owned())]).unwrap();
     let reply = Server { echo: Arc::default(), server }.json("DescribeClusters", &json!({}));
     let (name, message) = reply.error();
     assert_eq!((reply.status, name.as_str()), (500, "CloudHsmInternalFailureException"));
@@ -41,7 +41,7 @@ fn unserved_file_tells_the_cause_only_to_those_who_may_call() {
     let credential: Credential =
         serde_json::from_value(json!({"access_key": "A", "secret_key": "s"})).unwrap();
     for (credentials, is_told) in [(Vec::new(), true), (vec![credential], false)] {
-        let api = Unserved::new(&API, OPERATIONS, "db is damaged".to_owned()).with_files(|_| true);
+        let api = UnavailableService::new(&API, OPERATIONS, "db is damaged".to_owned()).with_files(|_| true);
         let server = ApiServer::start(ApiConfig { credentials, ..config() }, vec![Arc::new(api)]).unwrap();
         let reply =
             Server { echo: Arc::default(), server }.send(b"GET /a.crl HTTP/1.1\r\nHost: localhost\r\n\r\n");

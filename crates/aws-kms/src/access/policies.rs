@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::policy::{Decision, Policy, formatted};
-use strongroom_aws::{Caller, Exception, shown};
+use strongroom_aws::{Caller, Exception, quoted};
 
 use super::RequestContext;
 use super::conditions::{ConditionKeySupport, PolicyContext};
@@ -187,8 +187,8 @@ fn check_conditions(policy: &Policy) -> Result<(), Exception> {
             return Err(errors::malformed_policy(format!(
                 "These condition keys are not permitted in a key policy: {}. Remove the condition from the \
                  statement {}: only IAM policies can have it.",
-                shown(key.name).trim_matches('"'),
-                shown(key.statement)
+                quoted(key.name).trim_matches('"'),
+                quoted(key.statement)
             )));
         }
 
@@ -198,8 +198,8 @@ fn check_conditions(policy: &Policy) -> Result<(), Exception> {
             return Err(errors::malformed_policy(format!(
                 "OverlyPermissiveCondition: ForAllValues with the single-valued condition key {} in the \
                  statement {} also holds for requests without it. To fix, remove ForAllValues.",
-                shown(key.name),
-                shown(key.statement)
+                quoted(key.name),
+                quoted(key.statement)
             )));
         }
     }
@@ -213,7 +213,7 @@ fn warn_of_ineffective_parts(policy: &Policy, place: &KeyPlace) {
     for statement in policy.without_effect().take(MAX_WARNINGS) {
         tracing::warn!(
             "the statement {} in the policy of {arn} has no effect: add Action and Resource",
-            shown(statement)
+            quoted(statement)
         );
     }
 
@@ -221,8 +221,8 @@ fn warn_of_ineffective_parts(policy: &Policy, place: &KeyPlace) {
     for (key, reason) in unset_keys.take(MAX_WARNINGS) {
         tracing::warn!(
             "the condition key {} in the statement {} of the policy of {arn} is never set: {reason}",
-            shown(key.name),
-            shown(key.statement)
+            quoted(key.name),
+            quoted(key.statement)
         );
     }
 }

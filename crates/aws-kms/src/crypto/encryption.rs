@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::{Exception, shown};
+use strongroom_aws::{Exception, quoted};
 use strongroom_model::{Blob, ObjectClass};
 
 use super::check_usage;
@@ -219,7 +219,7 @@ pub(super) fn check_encryption_context(
     if let Some((key, _)) = context.iter().find(|(_, value)| value.is_empty()) {
         return Err(errors::validation(format!(
             "Invalid EncryptionContext: the value of {} is empty. Leave the pair out.",
-            shown(key)
+            quoted(key)
         )));
     }
 

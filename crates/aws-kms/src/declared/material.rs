@@ -29,7 +29,7 @@ impl PlainMaterial {
 
     /// Parses a private key in PKCS#8, PKCS#1 or SEC 1. If `expected` is given, the key must have that spec.
     pub(super) fn private(expected: Option<KeySpec>, der: &[u8]) -> Result<Self, ValueError> {
-        let Encoded::PrivateKey(pkcs8) = Encoded::of(der) else {
+        let Encoded::PrivateKey(pkcs8) = Encoded::detect(der) else {
             return Err(ValueError::NotPrivateKey);
         };
         let (key_type, attributes, key) =

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::{Exception, shown};
+use strongroom_aws::{Exception, quoted};
 
 use super::aws_managed::{AWS_ALIAS_PREFIX, predefined_aliases};
 use super::key_state::StateRule;
@@ -190,7 +190,7 @@ fn parse_alias_name(call: &ApiCall<'_>, name: &str) -> Result<AliasPlace, Except
         return Err(errors::validation(format!(
             "Alias must start with the prefix \"alias/\". Please see \
              https://docs.aws.amazon.com/kms/latest/developerguide/kms-alias.html; this one is {}.",
-            shown(name)
+            quoted(name)
         )));
     };
 
@@ -208,7 +208,7 @@ fn parse_alias_name(call: &ApiCall<'_>, name: &str) -> Result<AliasPlace, Except
     if suffix.contains(':') {
         return Err(errors::invalid_alias_name(format!(
             "{} isn't possible: aliases have no colon.",
-            shown(name)
+            quoted(name)
         )));
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::tags::{MAX_TAGS, TAG_CHARACTERS, TAG_PATTERN, TagError, merge};
-use strongroom_aws::{Exception, Text, shown, texts};
+use strongroom_aws::{Exception, Text, quoted, texts};
 
 use super::KeyPageInput;
 use super::key_state::StateRule;
@@ -102,7 +102,7 @@ pub(super) fn merge_tags(
         if let Some(violation) = violation {
             return Err(errors::tag(format!(
                 "Invalid tag {}: its key and its value {violation}.",
-                shown(&tag.tag_key)
+                quoted(&tag.tag_key)
             )));
         }
     }

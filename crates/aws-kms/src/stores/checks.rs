@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_aws::{Exception, Secret, shown};
+use strongroom_aws::{Exception, Secret, quoted};
 
 use crate::call::ApiCall;
 use crate::clusters::CustomerCluster;
@@ -174,7 +174,7 @@ pub(super) fn check_name_unused(state: &State, store: &KeyStore) -> Result<(), E
     if sibling_stores(state, store).any(|sibling| sibling.name == store.name) {
         return Err(errors::store_name_in_use(format!(
             "The account has a custom key store named {} in the region.",
-            shown(&store.name)
+            quoted(&store.name)
         )));
     }
     Ok(())

@@ -12,7 +12,7 @@ mod proxy_input;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::{Caller, Exception, Secret, shown};
+use strongroom_aws::{Caller, Exception, Secret, quoted};
 use strongroom_model::Blob;
 
 use crate::call::ApiCall;
@@ -424,6 +424,6 @@ fn wrong_cluster_members() -> Exception {
 fn store_not_found(id_or_name: &str) -> Exception {
     errors::store_not_found(format!(
         "The account has no custom key store {} in the region.",
-        shown(id_or_name)
+        quoted(id_or_name)
     ))
 }

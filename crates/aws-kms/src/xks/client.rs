@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use strongroom_aws::signature::{ALGORITHM, Signed, TERMINATOR};
-use strongroom_aws::{Secret, Timestamp, shown};
+use strongroom_aws::{Secret, Timestamp, quoted};
 use ureq::config::Config;
 use ureq::http::{Response, Uri};
 use ureq::tls::TlsConfig;
@@ -83,7 +83,7 @@ impl ProxyClients {
         let body = body.to_string();
 
         // Signature Version 4. The credential scope starts with the date part of the timestamp, `YYYYMMDD`.
-        let timestamp = Timestamp::now().to_instant();
+        let timestamp = Timestamp::now().to_amz_date();
         let scope = [&timestamp[..8], region, SIGNING_SERVICE];
         let headers = [("host", host.to_owned()), ("x-amz-date", timestamp.clone())];
         let signed =
@@ -125,7 +125,7 @@ fn read_response(response: Response<Body>) -> Result<Value, ProxyError> {
     let name = body["errorName"].as_str().unwrap_or_default();
     let message = body["errorMessage"].as_str().unwrap_or_default();
     // KMS doesn't pass the proxy's message on to its callers, so the log is the only place to find it.
-    tracing::info!(status, "the proxy answers {}: {}", shown(name), shown(message));
+    tracing::info!(status, "the proxy answers {}: {}", quoted(name), quoted(message));
     Err(name.parse().map_or(ProxyError::Invalid, ProxyError::Refused))
 }
 

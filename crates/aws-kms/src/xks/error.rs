@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use strongroom_aws::{choices, shown};
+use strongroom_aws::{choices, quoted};
 
 choices! {
     /// The `errorName` in an error response of a proxy.
@@ -75,7 +75,7 @@ impl fmt::Display for ProxyError {
                 out,
                 "{UNREACHABLE} KMS calls only proxies that the daemon's configuration names: add \
                  [[aws.xks_proxies]] with host = {} and its address.",
-                shown(host)
+                quoted(host)
             ),
             Self::Unreachable => out.write_str(UNREACHABLE),
             Self::TimedOut => out.write_str(

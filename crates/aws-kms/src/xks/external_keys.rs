@@ -7,7 +7,7 @@
 use base64ct::{Base64, Encoding};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use strongroom_aws::{Exception, Region, Secret, request_id, shown};
+use strongroom_aws::{Exception, Region, Secret, quoted, request_id};
 use strongroom_model::Blob;
 
 use super::TAG_LEN;
@@ -116,8 +116,8 @@ impl Kms {
 
         Err(errors::xks_key_invalid(format!(
             "The external key must be an enabled AES_256 key for ENCRYPT and DECRYPT. It's {} and {}.",
-            shown(spec),
-            shown(status)
+            quoted(spec),
+            quoted(status)
         )))
     }
 

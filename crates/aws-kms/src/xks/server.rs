@@ -109,7 +109,7 @@ impl XksServer {
 
         let caller = self
             .access
-            .admit(request, &API, &request_id())
+            .authorize(request, &API, &request_id())
             .map_err(|error| XksError::new(401, ProxyException::AuthenticationFailed, error.message))?;
         let body: Value =
             serde_json::from_slice(request.body).map_err(|error| XksError::validation(error.to_string()))?;
@@ -208,7 +208,9 @@ impl XksServer {
     }
 
     fn hsm(&self) -> Result<Arc<Hsm>, XksError> {
-        self.cluster.get().map_err(|problem| XksError::new(503, ProxyException::DependencyTimeout, problem))
+        self.cluster
+            .get()
+            .map_err(|error| XksError::new(503, ProxyException::DependencyTimeout, error.to_string()))
     }
 
     fn unknown_path(&self) -> XksError {

@@ -46,7 +46,7 @@ impl PrivateCa {
                 Exception::new(503, "ServiceUnavailable", "The CRL isn't available. Retry the request.")
             }
         };
-        s3::refusal(&exception)
+        s3::error_response(&exception)
     }
 
     fn cached_or_new_crl(&self, path: &str) -> Result<Arc<SignedResponse>, PublishError> {

@@ -45,7 +45,12 @@ impl Access {
     ///
     /// Fails if the region is invalid, or if the signature is missing or wrong. Without configured
     /// credentials, the host name is checked instead of the signature.
-    pub fn admit(&self, request: &HttpRequest<'_>, api: &Api, request_id: &str) -> Result<Caller, Exception> {
+    pub fn authorize(
+        &self,
+        request: &HttpRequest<'_>,
+        api: &Api,
+        request_id: &str,
+    ) -> Result<Caller, Exception> {
         let query = Parameters::from_query(request.query);
         let parsed = match single_header(request.headers, "authorization")? {
             Some(header) => Some(Authorization::parse(header)),

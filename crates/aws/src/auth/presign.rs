@@ -39,7 +39,7 @@ pub struct Presign<'a> {
 impl Presign<'_> {
     /// Returns the complete query of the presigned URL, including the signature.
     pub fn signed_query(&self, credentials: &Credentials, now: Timestamp) -> String {
-        let amz_date = now.to_instant();
+        let amz_date = now.to_amz_date();
         let day = &amz_date[.."YYYYMMDD".len()];
         let scope = [day, self.region, "s3"];
 

@@ -5,6 +5,7 @@
 
 pub mod key_generation;
 
+use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -28,11 +29,26 @@ pub struct Hsm(CryptoUser);
 /// Opens an [`Hsm`] on first use, and again after the user's password has changed. A service whose password
 /// was rejected therefore recovers as soon as an officer has set the right password.
 pub struct LazyHsm {
-    connect: Box<dyn Fn() -> std::result::Result<Hsm, String> + Send + Sync>,
+    connect: Box<dyn Fn() -> std::result::Result<Hsm, ConnectError> + Send + Sync>,
     user_epoch: Box<dyn Fn() -> Option<u64> + Send + Sync>,
     is_missing: Box<dyn Fn() -> bool + Send + Sync>,
     /// The open connection, and the user's login epoch from before the connection logged in.
     current: Mutex<Option<(Arc<Hsm>, Option<u64>)>>,
+}
+
+/// Why a [`LazyHsm`] can't open a connection. The cause is kept as a message, because its type belongs to the
+/// program that hosts the service.
+#[derive(Debug, thiserror::Error)]
+#[error("{cause}")]
+pub struct ConnectError {
+    cause: String,
+}
+
+impl ConnectError {
+    /// Creates an error with the same message as `cause`.
+    pub fn new(cause: impl fmt::Display) -> Self {
+        Self { cause: cause.to_string() }
+    }
 }
 
 /// The attributes by which a service finds a key. A handle wouldn't do, because handles change when a cluster
@@ -92,7 +108,7 @@ impl LazyHsm {
     /// `connect` returns a connection that hasn't logged in yet. `user_epoch` returns the login epoch of the
     /// crypto user, or `None` if the cluster or the user doesn't exist.
     pub fn new(
-        connect: impl Fn() -> std::result::Result<Hsm, String> + Send + Sync + 'static,
+        connect: impl Fn() -> std::result::Result<Hsm, ConnectError> + Send + Sync + 'static,
         user_epoch: impl Fn() -> Option<u64> + Send + Sync + 'static,
     ) -> Self {
         Self {
@@ -115,7 +131,7 @@ impl LazyHsm {
     }
 
     /// Returns the current connection, or opens a new one if there is none or the login epoch has changed.
-    pub fn get(&self) -> std::result::Result<Arc<Hsm>, String> {
+    pub fn get(&self) -> std::result::Result<Arc<Hsm>, ConnectError> {
         let mut current = self.current.lock();
 
         // A missing epoch can mean that the cluster is lost. Keep the old connection in that case, because

@@ -1,5 +1,15 @@
 //! A macro for the string enumerations of an API's model.
 
+/// A string that names no variant of an enum that [`choices!`](crate::choices) defines.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text:?} must be one of {}", .choices.join(", "))]
+pub struct ChoiceError {
+    /// The string that was parsed.
+    pub text: String,
+    /// The strings of the enum's variants.
+    pub choices: &'static [&'static str],
+}
+
 /// Defines enums whose variants are encoded as the given strings, in requests, responses and stored records.
 #[macro_export]
 macro_rules! choices {
@@ -21,12 +31,12 @@ macro_rules! choices {
         }
 
         impl std::str::FromStr for $name {
-            type Err = String;
+            type Err = $crate::ChoiceError;
 
-            fn from_str(text: &str) -> Result<Self, String> {
+            fn from_str(text: &str) -> Result<Self, Self::Err> {
                 match text {
                     $($text => Ok($name::$variant),)+
-                    _ => Err(format!("{text:?} must be one of {}", Self::TEXTS.join(", "))),
+                    _ => Err($crate::ChoiceError { text: text.to_owned(), choices: Self::TEXTS }),
                 }
             }
         }

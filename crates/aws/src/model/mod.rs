@@ -1,6 +1,6 @@
 //! The types that describe an API's model, and the validation of requests against a model.
 
-mod choices;
+pub(crate) mod choices;
 pub(crate) mod shape;
 pub(crate) mod text;
 pub(crate) mod validation;

@@ -82,6 +82,18 @@ impl Text {
         None
     }
 
+    /// Checks a string against the constraint, for the parser of a type that holds only valid strings.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the string has a [`Self::violation`].
+    pub fn check(&self, text: &str) -> Result<(), TextError> {
+        match self.violation(text) {
+            None => Ok(()),
+            Some(violation) => Err(TextError { text: text.to_owned(), violation }),
+        }
+    }
+
     /// Returns AWS's wording of the violated constraint, for a string that has a [`Self::violation`].
     pub(crate) fn failed_constraint(&self, text: &str) -> String {
         exceeded_bound("length", text.chars().count(), self.min, self.max).unwrap_or_else(|| {
@@ -107,4 +119,12 @@ impl fmt::Debug for Text {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "Text({}..={}, {:?})", self.min, self.max, self.pattern)
     }
+}
+
+/// A string that violates a [`Text`] constraint. The message quotes the whole string.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text:?} {violation}")]
+pub struct TextError {
+    text: String,
+    violation: String,
 }

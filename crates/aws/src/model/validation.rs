@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
 use super::violations::{Violation, Violations, exceeded_bound};
-use crate::{MAX_FILTER_VALUES, MAX_FILTERS, Member, Shape, Text, shown};
+use crate::{MAX_FILTER_VALUES, MAX_FILTERS, Member, Shape, Text, quoted};
 
 /// Validates an input, and normalizes it so that it can be deserialized into the operation's input type.
 ///
@@ -97,7 +97,7 @@ fn check_map(constraint: &Text, value: &Value, path: &str, violations: &mut Viol
             None => Some("must be a string".to_owned()),
         };
         if let Some(problem) = problem {
-            violations.add(&format!("{path}.{}", shown(key)), Violation::new(problem));
+            violations.add(&format!("{path}.{}", quoted(key)), Violation::new(problem));
         }
     }
 }
@@ -117,7 +117,7 @@ fn check_filters(allowed: &[(&str, Shape)], value: &mut Value, path: &str, viola
     for (name, values) in filters {
         let Some((_, shape)) = allowed.iter().find(|(known, _)| known == name) else {
             let names: Vec<_> = allowed.iter().map(|(known, _)| *known).collect();
-            let problem = format!("has no filter {}, only {}", shown(name), names.join(", "));
+            let problem = format!("has no filter {}, only {}", quoted(name), names.join(", "));
             violations.add(path, Violation::new(problem));
             continue;
         };
@@ -135,7 +135,7 @@ fn text_violation(constraint: &Text, value: &Value) -> Option<Violation> {
     if constraint.is_secret() {
         return Some(Violation::new(problem).with_constraint(failed, None));
     }
-    Some(Violation::new(format!("{problem}, and is {}", shown(text))).with_constraint(failed, Some(text)))
+    Some(Violation::new(format!("{problem}, and is {}", quoted(text))).with_constraint(failed, Some(text)))
 }
 
 fn choice_violation(choices: &[&str], value: &Value) -> Option<Violation> {
@@ -147,7 +147,7 @@ fn choice_violation(choices: &[&str], value: &Value) -> Option<Violation> {
     }
 
     let choices = choices.join(", ");
-    let violation = Violation::new(format!("must be one of {choices}, and is {}", shown(text)));
+    let violation = Violation::new(format!("must be one of {choices}, and is {}", quoted(text)));
     Some(violation.with_constraint(format!("satisfy enum value set: [{choices}]"), Some(text)))
 }
 

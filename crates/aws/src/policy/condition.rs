@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::error::SyntaxError;
 use super::pattern::Pattern;
-use super::{ConditionKey, Facts};
+use super::{ConditionContext, ConditionKey};
 use crate::Timestamp;
 
 /// A test of one condition key.
@@ -117,7 +117,7 @@ impl Condition {
         ConditionKey { name: &self.key, statement, is_for_all: self.quantifier == Quantifier::ForAllValues }
     }
 
-    pub(super) fn holds(&self, context: Facts<'_>) -> bool {
+    pub(super) fn holds(&self, context: ConditionContext<'_>) -> bool {
         let actual = request_values(context, &self.key);
         if self.operator.comparison == Comparison::Absent {
             let must_be_absent = self.values.iter().any(|value| value.eq_ignore_ascii_case("true"));
@@ -142,7 +142,7 @@ impl Condition {
 
     /// Returns the policy's values with their variables substituted. A value whose variable is missing from
     /// the request matches nothing, and is left out.
-    fn patterns(&self, context: Facts<'_>) -> Vec<Pattern> {
+    fn patterns(&self, context: ConditionContext<'_>) -> Vec<Pattern> {
         if !self.has_variables {
             return self.values.iter().map(|value| Pattern::new(value)).collect();
         }
@@ -226,7 +226,7 @@ impl Order {
 }
 
 /// Returns the request's values for a condition key in any letter case, or `None` if there are no values.
-fn request_values(context: Facts<'_>, key: &str) -> Option<Vec<String>> {
+fn request_values(context: ConditionContext<'_>, key: &str) -> Option<Vec<String>> {
     context(&key.to_ascii_lowercase()).filter(|values| !values.is_empty())
 }
 

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use thiserror::Error;
 
-use crate::shown;
+use crate::quoted;
 
 /// The message for a statement without a principal: AWS's wording, followed by Strongroom's explanation.
 const NO_PRINCIPAL: &str =
@@ -11,12 +11,12 @@ const NO_PRINCIPAL: &str =
 
 /// Why a policy is rejected. The message completes a sentence whose subject is the policy.
 #[derive(Debug, Error)]
-pub(crate) enum PolicyError {
+pub enum PolicyError {
     /// The policy violates IAM's grammar. Input that the message quotes is shortened.
     #[error("{}", abridged(.0.to_string()))]
     Syntax(SyntaxError),
     /// A statement has an empty list of principals.
-    #[error("{NO_PRINCIPAL}, and the list in {} is empty", shown(.statement))]
+    #[error("{NO_PRINCIPAL}, and the list in {} is empty", quoted(.statement))]
     EmptyPrincipals {
         /// The statement's `Sid`, or its number.
         statement: String,

@@ -7,7 +7,7 @@ use crate::{AccountId, Caller, Identity, Timestamp};
 
 /// The data behind the global condition keys (`aws:...`): a call, and the resource that it accesses.
 #[derive(Clone, Copy, Debug)]
-pub struct GlobalFacts<'a> {
+pub struct GlobalContext<'a> {
     /// Who makes the call.
     pub caller: &'a Caller,
     /// The time of the call.
@@ -18,7 +18,7 @@ pub struct GlobalFacts<'a> {
     pub tags: &'a BTreeMap<String, String>,
 }
 
-impl GlobalFacts<'_> {
+impl GlobalContext<'_> {
     /// Returns the values of a condition key, which must be in lower case. Returns `None` for unsupported
     /// keys, such as those that describe calling AWS services, organizations and VPCs.
     pub fn get(&self, name: &str) -> Option<Vec<String>> {

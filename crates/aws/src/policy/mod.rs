@@ -14,11 +14,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::{Caller, Region};
-use error::PolicyError;
 use statement::{Selection, Statement};
 
-pub use error::SyntaxError;
-pub use global::GlobalFacts;
+pub use error::{PolicyError, SyntaxError};
+pub use global::GlobalContext;
 pub use layout::formatted;
 pub use principal::Principal;
 
@@ -38,12 +37,12 @@ pub struct AccessRequest<'a> {
     /// The ARN of the resource.
     pub resource: &'a str,
     /// The request context, against which conditions are evaluated.
-    pub facts: Facts<'a>,
+    pub context: ConditionContext<'a>,
 }
 
 /// A function that returns a request's values for a condition key. The key is passed in lower case. Both
 /// `None` and an empty list mean that the request doesn't have the key.
-pub type Facts<'a> = &'a dyn Fn(&str) -> Option<Vec<String>>;
+pub type ConditionContext<'a> = &'a dyn Fn(&str) -> Option<Vec<String>>;
 
 /// One use of a condition key in a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,8 +107,8 @@ impl Policy {
     /// # Errors
     ///
     /// Fails if the text violates IAM's grammar for policies.
-    pub fn read(text: &str, region: &Region) -> Result<Self, String> {
-        Self::parse(text, region).map_err(|error| PolicyError::Syntax(error).to_string())
+    pub fn read(text: &str, region: &Region) -> Result<Self, PolicyError> {
+        Self::parse(text, region).map_err(PolicyError::Syntax)
     }
 
     fn parse(text: &str, region: &Region) -> Result<Self, SyntaxError> {
@@ -185,11 +184,9 @@ impl Policy {
     /// # Errors
     ///
     /// Names the first statement whose list of principals is empty.
-    pub fn require_principals(&self) -> Result<(), String> {
+    pub fn require_principals(&self) -> Result<(), PolicyError> {
         match self.statements.iter().find(|statement| statement.principals.listed().is_empty()) {
-            Some(statement) => {
-                Err(PolicyError::EmptyPrincipals { statement: statement.name.clone() }.to_string())
-            }
+            Some(statement) => Err(PolicyError::EmptyPrincipals { statement: statement.name.clone() }),
             None => Ok(()),
         }
     }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::error::SyntaxError;
-use crate::{AccountId, Caller, Identity, Region, shown};
+use crate::{AccountId, Caller, Identity, Region, quoted};
 
 /// A principal in a policy statement or a KMS grant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,13 +102,13 @@ impl Principal {
         match self {
             Self::Foreign(arn) => Some(format!(
                 "{} isn't in the partition of {region}: use an ARN that begins with arn:{}",
-                shown(arn),
+                quoted(arn),
                 region.partition()
             )),
             Self::Wildcard(arn, _) => Some(format!(
                 "{} has a wildcard, which the ARN of a principal can't have: name the account, and add a \
                  condition ArnLike for aws:PrincipalArn",
-                shown(arn)
+                quoted(arn)
             )),
             Self::All | Self::Account(_) | Self::Identity(..) | Self::Other => None,
         }

@@ -88,7 +88,7 @@ impl Statement {
         self.principals.selects(|principal| principal.includes(request.caller, self.allows))
             && self.actions.selects(|pattern| matches(&pattern.to_ascii_lowercase(), &action))
             && self.resources.selects(|pattern| matches(pattern, request.resource))
-            && self.conditions.iter().all(|condition| condition.holds(request.facts))
+            && self.conditions.iter().all(|condition| condition.holds(request.context))
     }
 
     /// Returns whether the statement can never apply, because it names no action, resource or principal.

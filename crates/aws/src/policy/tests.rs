@@ -15,7 +15,7 @@ fn caller(account: &str, identity: Option<&str>) -> Caller {
 fn decide(statements: &str, caller: &Caller, action: &str) -> Decision {
     let policy = format!(r#"{{"Version":"2012-10-17","Statement":{statements}}}"#);
     let policy = Policy::read(&policy, &caller.region).unwrap();
-    let facts = |key: &str| match key {
+    let context = |key: &str| match key {
         "kms:encryptioncontext:shop" => Some(vec!["north".to_owned()]),
         "kms:keyspec" => Some(vec!["RSA_2048".to_owned()]),
         "aws:calledvia" => Some(Vec::new()),
@@ -31,7 +31,12 @@ fn decide(statements: &str, caller: &Caller, action: &str) -> Decision {
         "kms:owner" => Some(vec!["team/ann".to_owned()]),
         _ => None,
     };
-    policy.decide(&AccessRequest { caller, action, resource: "arn:aws:kms:us-east-1:1:key/k", facts: &facts })
+    policy.decide(&AccessRequest {
+        caller,
+        action,
+        resource: "arn:aws:kms:us-east-1:1:key/k",
+        context: &context,
+    })
 }
 
 #[test]
@@ -147,7 +152,8 @@ fn malformed_policy_is_refused() {
             "2026-12-31T23:59:59Z",
         ),
     ] {
-        let error = Policy::read(&format!(r#"{{"Statement":{statement}}}"#), &region()).unwrap_err();
+        let error =
+            Policy::read(&format!(r#"{{"Statement":{statement}}}"#), &region()).unwrap_err().to_string();
         assert!(error.contains(why), "{statement}: {error}");
     }
 }
@@ -173,8 +179,9 @@ fn statements_without_action_or_resource_have_no_effect() {
 #[test]
 fn variables_need_the_version_that_has_them() {
     let ann = caller("111111111111", Some("user/ann"));
-    let facts = |key: &str| (key == "aws:username" || key == "kms:owner").then(|| vec!["ann".to_owned()]);
-    let access_request = AccessRequest { caller: &ann, action: "kms:Encrypt", resource: "r", facts: &facts };
+    let context = |key: &str| (key == "aws:username" || key == "kms:owner").then(|| vec!["ann".to_owned()]);
+    let access_request =
+        AccessRequest { caller: &ann, action: "kms:Encrypt", resource: "r", context: &context };
     for (version, decision) in [
         (r#""Version":"2012-10-17","#, Decision::Allowed),
         (r#""Version":"2008-10-17","#, Decision::Undecided),
@@ -201,7 +208,7 @@ fn condition_keys_are_listed_with_their_statements() {
     assert_eq!(keys, [("aws:TagKeys", "Tags", true), ("kms:KeySpecs", "Tags", false)]);
 }
 
-/// Returns whether a condition holds for the facts of [`decide`].
+/// Returns whether a condition holds for the context of [`decide`].
 fn holds(operator: &str, key: &str, value: &str) -> bool {
     let condition = format!(r#"{{"{operator}":{{"{key}":"{value}"}}}}"#);
     let statement = format!(
@@ -453,7 +460,8 @@ fn a_message_quotes_only_the_ends_of_a_long_text() {
         (format!(r#"{{"Effect":"Allow","Principal":"{long}"}}"#), "ARNs of users and roles"),
         (format!(r#"{{"{long}":1}}"#), "`Condition`"),
     ] {
-        let why = Policy::read(&format!(r#"{{"Statement":{statement}}}"#), &region()).unwrap_err();
+        let why =
+            Policy::read(&format!(r#"{{"Statement":{statement}}}"#), &region()).unwrap_err().to_string();
         assert!(why.chars().count() == 403 && why.ends_with(remedy), "{why}");
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod parameters;
 pub(crate) mod xml;
 
 use std::borrow::Cow;
+use std::io;
 
 use hyper::HeaderMap;
 use hyper::header::CONTENT_TYPE;
@@ -12,7 +13,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 use strongroom_http::HttpRequest;
 
-use crate::{Api, Exception, Member, shown};
+use crate::{Api, Exception, Member, quoted};
 use parameters::Parameters;
 
 /// The value of the `smithy-protocol` header in CBOR requests and responses.
@@ -30,6 +31,20 @@ pub enum Protocol {
     /// CBOR bodies, with the operation in the path `/service/Service/operation/Operation`.
     Cbor,
     /// Parameters in a form or in the URL's query, and a response in XML.
+    Query,
+}
+
+/// Why a response body can't be encoded.
+#[derive(Debug, thiserror::Error)]
+pub enum EncodeError {
+    /// The JSON serializer failed.
+    #[error("The response can't be encoded: {0}.")]
+    Json(serde_json::Error),
+    /// The CBOR serializer failed.
+    #[error("The response can't be encoded: {0}.")]
+    Cbor(ciborium::ser::Error<io::Error>),
+    /// The query protocol has no serializer, because STS builds its own XML.
+    #[error("The response can't be encoded: only STS answers in XML.")]
     Query,
 }
 
@@ -68,7 +83,7 @@ impl Protocol {
             Self::Query => query_operation(request).map(Cow::Owned),
             _ if request.method != "POST" => Err(Exception::unknown_operation(format!(
                 "Every call is a POST, and this is a {}. Point an AWS client at this address.",
-                shown(request.method)
+                quoted(request.method)
             ))),
             Self::Cbor => cbor_operation(request, api).map(Cow::Borrowed),
             Self::Json => json_operation(request, api).map(Cow::Borrowed),
@@ -111,16 +126,16 @@ impl Protocol {
     /// # Errors
     ///
     /// Fails if the serializer fails, and always for [`Protocol::Query`], whose responses STS builds itself.
-    pub fn write<T: Serialize>(self, document: &T) -> Result<Vec<u8>, String> {
+    pub fn write<T: Serialize>(self, document: &T) -> Result<Vec<u8>, EncodeError> {
         match self {
-            Self::Json => serde_json::to_vec(document).map_err(|error| error.to_string()),
-            Self::Query => Err("only STS answers in XML".to_owned()),
+            Self::Json => serde_json::to_vec(document).map_err(EncodeError::Json),
+            Self::Query => Err(EncodeError::Query),
             Self::Cbor => {
                 let mut body = Vec::new();
-                ciborium::into_writer(document, &mut body).map(|()| body).map_err(|error| error.to_string())
+                ciborium::into_writer(document, &mut body).map_err(EncodeError::Cbor)?;
+                Ok(body)
             }
         }
-        .map_err(|error| format!("The response can't be encoded: {error}."))
     }
 
     /// Encodes the body of an error response.

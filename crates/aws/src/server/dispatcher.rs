@@ -149,7 +149,7 @@ impl Dispatcher {
         request_id: &str,
     ) -> Result<AuthorizedCall, Exception> {
         let api = service.api();
-        let caller = self.access.admit(request, api, request_id)?;
+        let caller = self.access.authorize(request, api, request_id)?;
 
         let name = protocol.operation_name(request, api)?;
         let operation = service.operation(&name).ok_or_else(|| service.unknown(&name))?;
@@ -158,7 +158,7 @@ impl Dispatcher {
         let input = match operation.check(api, input) {
             Ok(input) => RefCell::new(Some(input)),
             Err(exception) => {
-                service.refused(&caller, operation, &exception);
+                service.on_rejected(&caller, operation, &exception);
                 return Err(exception);
             }
         };
@@ -201,7 +201,7 @@ impl AuthorizedCall {
         // If the interception failed the call without executing it, the service hasn't seen the call yet.
         let was_executed = self.input.take().is_none();
         if !was_executed && let Err(exception) = &result {
-            self.service.refused(&self.caller, self.operation, exception);
+            self.service.on_rejected(&self.caller, self.operation, exception);
         }
         result
     }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use strongroom_http::{Server, Tls};
 use thiserror::Error;
 
-use crate::{Access, ApiConfig, Interceptor, Service};
+use crate::{Access, ApiConfig, ConfigError, Interceptor, Service};
 use dispatcher::Dispatcher;
 
 pub use strongroom_http::{Limits, MAX_BODY};
@@ -28,7 +28,7 @@ pub struct ApiServer(Server);
 pub enum StartError {
     /// The configuration is invalid.
     #[error("{0}")]
-    Config(String),
+    Config(ConfigError),
     /// The server can't listen at the address.
     #[error("the AWS API can't listen on {address}: {source}")]
     Listen {
@@ -74,9 +74,7 @@ impl ApiServer {
         tls: Tls,
         interceptor: Option<Arc<dyn Interceptor>>,
     ) -> Result<Self, StartError> {
-        if let Some(problem) = config.problem() {
-            return Err(StartError::Config(problem));
-        }
+        config.validate().map_err(StartError::Config)?;
 
         let address = config.listen;
         let dispatcher = Arc::new(Dispatcher::new(Access::new(config), services, interceptor));

@@ -8,7 +8,7 @@ use crate::auth::authorization::Authorization;
 use crate::exception::other_emulator_hint;
 use crate::protocol::parameters::Parameters;
 use crate::protocol::target_service;
-use crate::{Api, Exception, Protocol, s3, shown, sts};
+use crate::{Api, Exception, Protocol, quoted, s3, sts};
 
 /// The services other than S3 whose clients expect XML errors, although their requests aren't forms.
 const REST_XML_SERVICES: [&str; 2] = ["cloudfront", "route53"];
@@ -38,12 +38,12 @@ pub(super) fn reject(
             "The daemon has no buckets. Of S3 it only serves GetObject and HeadObject, for the audit reports and \
              CRLs of Private CA. {hint}"
         );
-        return Some(s3::refusal(&Exception::new(501, "NotImplemented", message)));
+        return Some(s3::error_response(&Exception::new(501, "NotImplemented", message)));
     }
 
     let exception = Exception::unknown_operation(format!(
         "The call is for {}, a service that Strongroom lacks. This endpoint serves {} and sts. {hint}",
-        shown(&service),
+        quoted(&service),
         scopes.join(", "),
     ));
     let protocol = if REST_XML_SERVICES.contains(&service.as_str()) {

@@ -7,7 +7,8 @@ use std::time::Duration;
 use strongroom_model::Blob;
 use strongroom_store::{Export, RecordsError, Store};
 
-use crate::{Exception, Service, ServiceTrouble, Worker};
+use crate::hsm::ConnectError;
+use crate::{Exception, Service, ServiceProblem, Worker};
 
 /// A service as the daemon sees it. [`Service`] handles the API's calls; this trait adds access to the
 /// service's records, background work and health.
@@ -29,7 +30,7 @@ pub trait HostedService: Service {
     fn work(&self) -> Result<Duration, Exception>;
 
     /// Returns the service's current problems, for `strongroom status` and the console.
-    fn troubles(&self) -> Vec<ServiceTrouble>;
+    fn problems(&self) -> Vec<ServiceProblem>;
 
     /// Returns the ARN and the validity period, in seconds since 1970, of each certificate that the service's
     /// clients rely on.
@@ -53,7 +54,7 @@ pub trait HostedService: Service {
     }
 
     /// Creates the service's own cluster, which is otherwise created together with the first key.
-    fn create_cluster(&self) -> Result<(), String> {
+    fn create_cluster(&self) -> Result<(), ConnectError> {
         Ok(())
     }
 

@@ -15,7 +15,7 @@ use serde_json::Value;
 use strongroom_http::{HttpRequest, HttpResponse};
 
 use crate::model::validation::validate;
-use crate::{Access, CallCounts, Caller, Exception, Member, Protocol, shown};
+use crate::{Access, CallCounts, Caller, Exception, Member, Protocol, quoted};
 
 /// The input members that name the resource of a call, in order of precedence.
 const RESOURCE_MEMBERS: [&str; 6] =
@@ -112,7 +112,11 @@ pub trait Service: Send + Sync {
 
     /// Returns the exception for an operation that the API doesn't have.
     fn unknown(&self, name: &str) -> Exception {
-        Exception::unknown_operation(format!("The API {} has no operation {}.", self.api().name, shown(name)))
+        Exception::unknown_operation(format!(
+            "The API {} has no operation {}.",
+            self.api().name,
+            quoted(name)
+        ))
     }
 
     /// Executes an operation with a validated input, and returns the output encoded in `protocol`.
@@ -139,7 +143,7 @@ pub trait Service: Send + Sync {
     }
 
     /// Notifies the service of a call that failed before it reached [`Self::perform`].
-    fn refused(&self, _caller: &Caller, _operation: Operation, _exception: &Exception) {}
+    fn on_rejected(&self, _caller: &Caller, _operation: Operation, _exception: &Exception) {}
 
     /// Responds to a request for a file, such as a CRL, or returns `None` if the service has no file at the
     /// request's path. The request isn't authenticated, so the service must use `access` for private files.

@@ -7,14 +7,14 @@ use crate::{Access, Api, Caller, Exception, Operation, Protocol, Service, reques
 
 /// A service that fails every call with the API's exception for internal errors. Without this stand-in,
 /// clients would get errors that claim that their keys or the operations don't exist.
-pub struct Unserved {
+pub struct UnavailableService {
     api: &'static Api,
     operations: &'static [Operation],
     is_file: fn(&HttpRequest<'_>) -> bool,
     cause: String,
 }
 
-impl Unserved {
+impl UnavailableService {
     /// Creates the stand-in. `cause` explains why the API is unavailable, and which command repairs it.
     pub fn new(api: &'static Api, operations: &'static [Operation], cause: String) -> Self {
         Self { api, operations, is_file: |_| false, cause }
@@ -33,7 +33,7 @@ impl Unserved {
     }
 }
 
-impl Service for Unserved {
+impl Service for UnavailableService {
     fn api(&self) -> &'static Api {
         self.api
     }
@@ -53,8 +53,8 @@ impl Service for Unserved {
 
         // Anyone can request a CRL, but the cause contains paths on the daemon's machine. Only authorized
         // callers may see those paths.
-        let is_authorized = access.admit(request, &s3::API, &request_id()).is_ok();
+        let is_authorized = access.authorize(request, &s3::API, &request_id()).is_ok();
         let cause = if is_authorized { &self.cause } else { "`strongroom status` says why" };
-        Some(s3::refusal(&self.exception(cause)))
+        Some(s3::error_response(&self.exception(cause)))
     }
 }

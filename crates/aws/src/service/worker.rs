@@ -30,7 +30,7 @@ struct State {
 
 /// A task that a service keeps retrying without success, for `strongroom status` and the console.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ServiceTrouble {
+pub struct ServiceProblem {
     /// The name of the cluster under which the problem is listed.
     pub cluster: String,
     /// What fails, as a short sentence without a period.
@@ -71,8 +71,8 @@ impl Worker {
     }
 
     /// Returns a problem with the given cluster and description if the last round failed.
-    pub fn trouble(&self, cluster: &str, text: &str) -> Option<ServiceTrouble> {
-        self.state.lock().failure.as_ref().map(|(error, since)| ServiceTrouble {
+    pub fn problem(&self, cluster: &str, text: &str) -> Option<ServiceProblem> {
+        self.state.lock().failure.as_ref().map(|(error, since)| ServiceProblem {
             cluster: cluster.to_owned(),
             text: text.to_owned(),
             cause: error.to_string(),
@@ -160,19 +160,19 @@ mod tests {
     #[test]
     fn trouble_has_first_time_and_latest_error_until_a_round_succeeds() {
         let worker = Worker::default();
-        let mut troubles = Vec::new();
+        let mut problems = Vec::new();
         worker.run(|| {
-            troubles.push(worker.trouble("cluster", "text"));
+            problems.push(worker.problem("cluster", "text"));
             worker.wake();
-            if troubles.len() < 3 {
-                return Err(Exception::new(500, "InternalFailure", format!("round {}", troubles.len())));
+            if problems.len() < 3 {
+                return Err(Exception::new(500, "InternalFailure", format!("round {}", problems.len())));
             }
             worker.stop();
             Ok(Duration::ZERO)
         });
-        let [None, Some(first), Some(second)] = &troubles[..] else { panic!("{troubles:?}") };
-        assert!(first.cause.contains("round 1") && second.cause.contains("round 2"), "{troubles:?}");
+        let [None, Some(first), Some(second)] = &problems[..] else { panic!("{problems:?}") };
+        assert!(first.cause.contains("round 1") && second.cause.contains("round 2"), "{problems:?}");
         assert_eq!(first.since, second.since);
-        assert_eq!(worker.trouble("cluster", "text"), None);
+        assert_eq!(worker.problem("cluster", "text"), None);
     }
 }

@@ -60,7 +60,7 @@ impl Timestamp {
     }
 
     /// Formats the time for the `X-Amz-Date` header, such as `20261122T034059Z`.
-    pub fn to_instant(self) -> String {
+    pub fn to_amz_date(self) -> String {
         self.to_text().replace(['-', ':'], "")
     }
 

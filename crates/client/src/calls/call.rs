@@ -1,14 +1,14 @@
 //! Presents the operations of the OpenSSL and Java libraries as PKCS#11 calls, so that fault plans and
 //! recordings apply to them.
 
-use strongroom_model::{Handle, MechanismType, NodeId, Result, ReturnCode};
+use strongroom_model::{Function, Handle, MechanismType, NodeId, Result, ReturnCode};
 use strongroom_wire::{
-    AnnouncedCall, Argument, CallQuery, CallRecord, NoForecast, Objection, Request, Response,
+    Argument, CallNotification, CallQuery, CallRecord, NoForecast, Objection, Request, Response,
 };
 
 use super::call_start::CallStart;
 use super::failures::{Failure, static_function_name};
-use super::notification::{Announced, Scope};
+use super::notification::{NotificationResult, Scope};
 use crate::client::Client;
 use crate::nodes::selection::Route;
 use crate::output::process_log::{self, Level};
@@ -98,7 +98,8 @@ impl Client {
         forecast: impl FnOnce(NodeId) -> Option<Objection>,
     ) -> Result<T> {
         self.look_for_daemon();
-        let has_plan = self.has_plan() && !self.skip_announcement(call.function);
+        let has_plan = self.has_plan()
+            && !Function::named(call.function).is_some_and(|function| self.skip_notification(function));
         let is_recorded = self.wants_records() || trace_file::is_on();
 
         // The daemon applies a fault to the next request of the call's session. Each thread uses its own
@@ -106,7 +107,7 @@ impl Client {
         let session = if has_plan { strongroom_os::thread::id().into() } else { 0 };
 
         let mut start = None;
-        let mut notified = Announced::default();
+        let mut notified = NotificationResult::default();
         if has_plan || is_recorded {
             start = Some(CallStart::now());
             notified = self.notify_start(call, session);
@@ -117,7 +118,7 @@ impl Client {
             None => work(session),
         };
         if let Err(error) = &result {
-            call.save_failure(error.code, notified.facts.fault);
+            call.save_failure(error.code, notified.context.fault);
         }
 
         let code = result.as_ref().map_or_else(|error| error.code, |_| ReturnCode::OK);
@@ -130,7 +131,7 @@ impl Client {
                 arguments: call.arguments(),
                 node: result.as_ref().ok().and_then(|(node, _)| *node),
                 mechanism: call.mechanism,
-                facts: notified.facts,
+                context: notified.context,
                 ..timed
             };
             self.finish_record(record, result.is_ok(), forecast);
@@ -138,11 +139,11 @@ impl Client {
         result.map(|(_, value)| value)
     }
 
-    fn notify_start(&self, Call { function, mechanism, key }: Call<'_>, session: u64) -> Announced {
+    fn notify_start(&self, Call { function, mechanism, key }: Call<'_>, session: u64) -> NotificationResult {
         let notification =
-            AnnouncedCall { function: function.to_owned(), mechanism, key, question: CallQuery::Verdict };
+            CallNotification { function: function.to_owned(), mechanism, key, question: CallQuery::Verdict };
         let options = SendOptions { route: Route::of_all(key.as_slice()), session, ..SendOptions::default() };
-        self.announce(&notification, Scope::Cluster, options)
+        self.notify_call(&notification, Scope::Cluster, options)
     }
 
     /// Adds the CloudHSM forecast to a call's record, and passes the record to the trace file and the daemon.

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use strongroom_model::ReturnCode;
 use strongroom_os::{application, thread};
-use strongroom_wire::{CallFacts, CallRecord};
+use strongroom_wire::{CallContext, CallRecord};
 
 /// The start time of a call, by both the wall clock and the monotonic clock.
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +35,7 @@ impl CallStart {
             cloudhsm: None,
             program: application::name(),
             mechanism: None,
-            facts: CallFacts::default(),
+            context: CallContext::default(),
         }
     }
 }

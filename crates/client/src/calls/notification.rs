@@ -4,17 +4,17 @@
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use strongroom_model::{Error, NodeId, Profile, Result, ReturnCode, UnusualAnswer};
+use strongroom_model::{Error, Function, NodeId, Profile, Result, ReturnCode, UnusualAnswer};
 use strongroom_wire::{
-    AnnouncedCall, CallFacts, CallQuery, CallRecord, CallVerdict, Extras, Judgement, NEXT_PLAN, NoForecast,
-    Objection, Request, Response, UnexpectedResponse,
+    CallContext, CallEvaluation, CallNotification, CallQuery, CallRecord, CallVerdict, Extras, NEXT_PLAN,
+    NoForecast, Objection, Request, Response, UnexpectedResponse,
 };
 
 use super::failures::{Failure, static_function_name};
 use crate::client::Client;
 use crate::nodes::selection::Route;
 use crate::output::trace_file;
-use crate::send::{NodeResponse, Patience, SendOptions};
+use crate::send::{NodeResponse, ReconnectPolicy, SendOptions};
 
 /// The part of the module that a call applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,9 +27,9 @@ pub enum Scope {
 
 /// The daemon's instructions for a call, in response to the call's notification.
 #[derive(Debug, Default)]
-pub struct Announced {
+pub struct NotificationResult {
     /// The daemon's part of the call's record. It's empty if no node responded.
-    pub facts: CallFacts,
+    pub context: CallContext,
     /// The error that the call must return instead of running.
     pub failure: Option<Error>,
     /// Whether a simulated restart has closed the process's sessions before the call.
@@ -42,26 +42,34 @@ pub struct Announced {
 struct QueryOutcome {
     /// The node that responded to the first query, if any did.
     node: Option<NodeId>,
-    facts: CallFacts,
+    context: CallContext,
     verdict: Result<CallVerdict>,
 }
 
 impl Client {
     /// Notifies the daemon that a call is about to start, and blocks for as long as the fault plan delays the
     /// call. `options` supplies the call's session and route.
-    pub fn announce(&self, call: &AnnouncedCall, scope: Scope, options: SendOptions<'_>) -> Announced {
+    pub fn notify_call(
+        &self,
+        call: &CallNotification,
+        scope: Scope,
+        options: SendOptions<'_>,
+    ) -> NotificationResult {
         let is_under_plan = self.has_plan() && call.question.asks_for_verdict();
         if is_under_plan {
             self.sync_with_plan(scope);
         }
 
         // Only a fault plan may make a call wait for the cluster. A recording must not.
-        let policy =
-            if is_under_plan && scope == Scope::Cluster { Patience::Reconnect } else { Patience::Probe };
-        let options = SendOptions { patience: policy, ..options };
+        let reconnect = if is_under_plan && scope == Scope::Cluster {
+            ReconnectPolicy::Reconnect
+        } else {
+            ReconnectPolicy::Probe
+        };
+        let options = SendOptions { reconnect, ..options };
 
         let started = Instant::now();
-        let QueryOutcome { node, mut facts, verdict } = self.query_verdict(call, options);
+        let QueryOutcome { node, mut context, verdict } = self.query_verdict(call, options);
         let has_restarted = verdict.as_ref().is_ok_and(CallVerdict::is_restart);
 
         let failure = match verdict {
@@ -70,16 +78,16 @@ impl Client {
             // for which the plan may have a fault ready.
             Ok(verdict) => {
                 let answer = if let CallVerdict::Answers(answer) = verdict { Some(answer) } else { None };
-                return Announced { facts, failure: None, has_restarted, answer };
+                return NotificationResult { context, failure: None, has_restarted, answer };
             }
             // A busy node's rejection contains no context, so the recording needs a separate query for it.
             Err(error) if error.code == ReturnCode::FUNCTION_FAILED => {
-                if let Ok((_, evaluation)) = self.query(call, CallQuery::Facts, options) {
-                    facts = evaluation.facts;
+                if let Ok((_, evaluation)) = self.query(call, CallQuery::Context, options) {
+                    context = evaluation.context;
                 }
                 Some(error)
             }
-            Err(_) if (is_under_plan || facts.fault.is_some()) && self.has_timed_out(started) => {
+            Err(_) if (is_under_plan || context.fault.is_some()) && self.has_timed_out(started) => {
                 Some(Error::new(ReturnCode::DEVICE_ERROR, "the node didn't answer in time"))
             }
             // The node is unreachable. Let the call proceed, so that its own request finds that out.
@@ -91,19 +99,19 @@ impl Client {
         let notification_failure = Failure::take();
         if let Some(error) = &failure {
             let node = node.or(notification_failure.and_then(|failure| failure.node));
-            save_injected_failure(call, error.code, node, facts.fault);
+            save_injected_failure(call, error.code, node, context.fault);
         }
 
         // The notification has used up this node's place in the round robin.
         if is_under_plan && options.route.pinned_node().is_none() {
             self.round_robin.advance();
         }
-        Announced { facts, failure, has_restarted, answer: None }
+        NotificationResult { context, failure, has_restarted, answer: None }
     }
 
     /// Lets a session's call start without a notification, if no fault plan affects its function and nothing
     /// records it. Returns false if the caller must decide about the notification in the normal way.
-    pub fn skip_announcement(&self, function: &str) -> bool {
+    pub fn skip_notification(&self, function: Function) -> bool {
         if !self.watch.ignores(function) || trace_file::is_on() {
             return false;
         }
@@ -131,36 +139,37 @@ impl Client {
     }
 
     /// Gets the daemon's final verdict on a call. A pending verdict takes a second query to the same node.
-    fn query_verdict(&self, call: &AnnouncedCall, options: SendOptions<'_>) -> QueryOutcome {
-        let (node, Judgement { verdict, mut facts, .. }) = match self.query(call, call.question, options) {
-            Ok(response) => response,
-            Err(error) => {
-                return QueryOutcome { node: None, facts: CallFacts::default(), verdict: Err(error) };
-            }
-        };
+    fn query_verdict(&self, call: &CallNotification, options: SendOptions<'_>) -> QueryOutcome {
+        let (node, CallEvaluation { verdict, mut context, .. }) =
+            match self.query(call, call.question, options) {
+                Ok(response) => response,
+                Err(error) => {
+                    return QueryOutcome { node: None, context: CallContext::default(), verdict: Err(error) };
+                }
+            };
         let CallVerdict::Waits(number) = verdict else {
-            return QueryOutcome { node: Some(node), facts, verdict: Ok(verdict) };
+            return QueryOutcome { node: Some(node), context, verdict: Ok(verdict) };
         };
 
         let same_node = SendOptions { route: Route::Node(node), ..options };
         let verdict = match self.query(call, CallQuery::Rest(number), same_node) {
             Ok((_, evaluation)) => {
-                facts.fault = evaluation.facts.fault;
+                context.fault = evaluation.context.fault;
                 Ok(evaluation.verdict)
             }
             Err(error) => Err(error),
         };
-        QueryOutcome { node: Some(node), facts, verdict }
+        QueryOutcome { node: Some(node), context, verdict }
     }
 
     /// Sends one query about a call, and returns the responding node with its evaluation.
     fn query(
         &self,
-        call: &AnnouncedCall,
+        call: &CallNotification,
         question: CallQuery,
         options: SendOptions<'_>,
-    ) -> Result<(NodeId, Judgement)> {
-        let request = Request::Announce(AnnouncedCall { question, ..call.clone() });
+    ) -> Result<(NodeId, CallEvaluation)> {
+        let request = Request::Notify(CallNotification { question, ..call.clone() });
         let NodeResponse { node, response: Response::Verdict(evaluation) } = self.send(&request, options)?
         else {
             return Err(UnexpectedResponse.into());
@@ -179,15 +188,15 @@ impl Client {
     /// Returns whether a request only serves a fault plan, a recording or a cache check. Such a request must
     /// not affect the node or the login that the application's later calls get.
     pub(crate) fn only_observes(&self, request: &Request, extras: Option<&Extras>) -> bool {
-        matches!(request, Request::Announce(_) | Request::Ping) || self.only_records(request, extras)
+        matches!(request, Request::Notify(_) | Request::Ping) || self.only_records(request, extras)
     }
 
     /// Returns whether a request only serves a recording, a failure report or a check for token removals.
     pub(crate) fn only_records(&self, request: &Request, extras: Option<&Extras>) -> bool {
         match request {
-            Request::Announce(call) => call.question == CallQuery::Facts || !self.has_plan(),
+            Request::Notify(call) => call.question == CallQuery::Context || !self.has_plan(),
             Request::Record(_) | Request::ReportFailure(_) | Request::LastRemoval => true,
-            _ => extras.is_some_and(|extras| extras.is_rehearsal) && self.has_forecasts(),
+            _ => extras.is_some_and(|extras| extras.is_dry_run) && self.has_forecasts(),
         }
     }
 
@@ -219,7 +228,7 @@ impl Client {
     /// Returns the code with which CloudHSM would reject the request,
     /// or the reason why there is no prediction.
     pub fn forecast(&self, request: &Request, options: SendOptions<'_>) -> Result<Response, Objection> {
-        match self.rehearse(request, options) {
+        match self.dry_run(request, options) {
             Ok(Response::NoForecast(reason)) => Err(Objection::Unknown(reason)),
             Ok(response) => Ok(response),
             Err(error) if error.code == ReturnCode::DEVICE_ERROR => {
@@ -234,16 +243,21 @@ impl Client {
     /// # Errors
     ///
     /// Returns the node's rejection, or `CKR_DEVICE_ERROR` if no node responds on the first attempt.
-    pub fn rehearse(&self, request: &Request, options: SendOptions<'_>) -> Result<Response> {
+    pub fn dry_run(&self, request: &Request, options: SendOptions<'_>) -> Result<Response> {
         let library = options.extras.map(|extras| extras.library).unwrap_or_default();
-        let extras = Extras { is_rehearsal: true, library, ..Extras::default() };
-        let options = SendOptions { extras: Some(&extras), patience: Patience::TryOnce, ..options };
+        let extras = Extras { is_dry_run: true, library, ..Extras::default() };
+        let options = SendOptions { extras: Some(&extras), reconnect: ReconnectPolicy::TryOnce, ..options };
         Ok(self.send(request, options)?.response)
     }
 }
 
 /// Saves the thread's last failure for a call that fails at its notification, before it sends any request.
-fn save_injected_failure(call: &AnnouncedCall, code: ReturnCode, node: Option<NodeId>, fault: Option<u64>) {
+fn save_injected_failure(
+    call: &CallNotification,
+    code: ReturnCode,
+    node: Option<NodeId>,
+    fault: Option<u64>,
+) {
     let failure = Failure {
         mechanism: call.mechanism,
         key: call.key,

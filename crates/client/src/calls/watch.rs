@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use strongroom_model::Function;
 use strongroom_os::shared_memory::SharedWordsReader;
 use strongroom_wire::{
     FLAGS_WORD, HAS_PLAN, IS_RECORDED, LISTS_FUNCTIONS, REMOVALS_WORD, WATCH_FILE, function_bit,
@@ -81,7 +82,7 @@ impl Watch {
 
     /// Returns whether the daemon has fault plans, none of them affects `function`,
     /// and calls aren't recorded.
-    pub(crate) fn ignores(&self, function: &str) -> bool {
+    pub(crate) fn ignores(&self, function: Function) -> bool {
         let relevant_flags = self.flags() & (WATCHED | LISTS_FUNCTIONS);
         if relevant_flags != HAS_PLAN | LISTS_FUNCTIONS {
             return false;

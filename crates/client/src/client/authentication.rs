@@ -63,7 +63,7 @@ impl Client {
         self.send(&Request::SetPin { login, new }, SendOptions { session, ..SendOptions::default() })?;
 
         if is_current_user {
-            self.forget();
+            self.discard_login();
             // The password has already changed, so a failed login must not make this call fail.
             if let Err(error) = self.login(session, new_login) {
                 self.log.write(
@@ -140,7 +140,7 @@ impl Client {
     }
 
     /// Discards the login without notifying a node. Each connection is logged out by its next request.
-    pub fn forget(&self) {
+    pub fn discard_login(&self) {
         self.discard_login_if_current(self.login_generation.load(Ordering::Acquire));
     }
 

@@ -7,7 +7,7 @@ use std::{fmt, fs};
 
 use strongroom_model::Profile;
 use strongroom_os::files::stamp;
-use strongroom_os::places::client::{SYSTEM_FOLDERS, user_folders};
+use strongroom_os::places::client::{SYSTEM_DIRECTORIES, user_directories};
 use strongroom_os::places::default_home;
 
 use super::search_order::{
@@ -116,12 +116,12 @@ impl<'a> Resolver<'a> {
             Step::AwsFileInRun | Step::AwsFile => self.aws_files(),
             Step::AwsModuleFile => vec![self.path(CLOUDHSM_VARIABLE).unwrap_or_else(|| CLOUDHSM_FILE.into())],
             Step::DefaultHome => vec![default_home().join(FILE_NAME)],
-            Step::UserDirectory => user_folders(|name| self.path(name))
+            Step::UserDirectory => user_directories(|name| self.path(name))
                 .iter()
                 .map(|directory| directory.join(FILE_NAME))
                 .collect(),
             Step::SystemDirectory => {
-                SYSTEM_FOLDERS.iter().map(|directory| Path::new(directory).join(FILE_NAME)).collect()
+                SYSTEM_DIRECTORIES.iter().map(|directory| Path::new(directory).join(FILE_NAME)).collect()
             }
         }
     }

@@ -322,10 +322,10 @@ impl Drop for Batch<'_> {
 
         let mut waiters = WaiterSet::default();
         for (request, outcome) in self.outcomes.drain(..) {
-            waiters = waiters.and(request.set_next_step(NextStep::Finish(outcome)));
+            waiters = waiters.union(request.set_next_step(NextStep::Finish(outcome)));
         }
         if let Some(next) = core_queue.stop_leading() {
-            waiters = waiters.and(next.set_next_step(NextStep::Lead));
+            waiters = waiters.union(next.set_next_step(NextStep::Lead));
         }
         core_queue.waker.wake(waiters);
     }

@@ -129,14 +129,14 @@ impl Channel {
 
     /// Returns whether the node or the application has closed the socket.
     pub(crate) fn is_closed(&self) -> bool {
-        !self.stream.is_ours() || self.stream.is_over()
+        !self.stream.is_ours() || self.stream.is_closed_or_readable()
     }
 
     /// Returns whether this is a TCP connection that the node has closed. A write to such a connection
     /// appears to succeed, but the data is lost. Unix sockets need no such check,
     /// because there the write fails.
     pub(crate) fn is_tcp_closed(&self) -> bool {
-        self.is_tcp() && self.stream.is_over()
+        self.is_tcp() && self.stream.is_closed_or_readable()
     }
 
     #[cfg(test)]
@@ -193,7 +193,7 @@ impl Channel {
 
     /// Returns whether the channel has shared memory whose data area can take a payload of `len` bytes.
     pub(crate) fn fits_data_area(&self, len: usize) -> bool {
-        self.memory_channel.as_ref().is_some_and(|memory_channel| len <= memory_channel.data_room())
+        self.memory_channel.as_ref().is_some_and(|memory_channel| len <= memory_channel.max_payload_len())
     }
 
     /// Writes a frame, and passes its payload through the data area. [`Self::fits_data_area`] must be true.
@@ -263,10 +263,10 @@ impl Read for HandshakeReader<'_> {
 fn explain_handshake_error(error: HandshakeError) -> io::Error {
     let message = match error {
         HandshakeError::Io(error) => return error,
-        HandshakeError::Refused(reason) => format!(
+        HandshakeError::Rejected(reason) => format!(
             "the node isn't trusted: it {reason}; ca_file must name the CA that signed the cluster's certificate"
         ),
-        HandshakeError::RefusedByPeer(reason) => format!("the node {reason}"),
+        HandshakeError::RejectedByPeer(reason) => format!("the node {reason}"),
     };
     io::Error::new(io::ErrorKind::PermissionDenied, message)
 }

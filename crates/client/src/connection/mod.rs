@@ -308,7 +308,7 @@ fn normalize_write_error(error: io::Error) -> io::Error {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_model::{Blob, KeyTerms};
+    use strongroom_model::{Blob, KeyAcl};
     use strongroom_wire::{Envelope, Ticket};
 
     use super::*;
@@ -316,9 +316,9 @@ mod tests {
     #[test]
     fn an_outgoing_message_is_an_envelope() {
         let ticket = Ticket { expires: 5, sealed: Blob::from(*b"sealed") };
-        let terms = KeyTerms { manage_quorum: 2, ..KeyTerms::default() };
+        let acl = KeyAcl { manage_quorum: 2, ..KeyAcl::default() };
         for attach in [None, Some(Attach::Nobody), Some(Attach::Ticket(ticket))] {
-            for extras in [None, Some(Extras { terms: terms.clone(), ..Extras::default() })] {
+            for extras in [None, Some(Extras { acl: acl.clone(), ..Extras::default() })] {
                 let request = Request::Random { len: 20 };
                 let (mut ours, mut theirs) = (Vec::new(), Vec::new());
                 let outgoing = Outgoing {

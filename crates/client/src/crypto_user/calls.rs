@@ -142,8 +142,8 @@ impl CryptoUser {
         let mut objects = Vec::new();
 
         while search.has_more() {
-            let page = search.ask(|request, route, patience| {
-                let options = SendOptions { route, session, patience, ..SendOptions::default() };
+            let page = search.fetch_page(|request, route, reconnect| {
+                let options = SendOptions { route, session, reconnect, ..SendOptions::default() };
                 let reply = self.client.send(request, options)?;
                 last_node = Some(reply.node);
                 Ok(reply.response)

@@ -53,7 +53,7 @@ struct FoundKey {
 pub struct UserOptions {
     /// Whether fault plans, recordings and the list of failed calls see the user's
     /// operations as PKCS#11 calls.
-    pub announces_calls: bool,
+    pub notifies_daemon: bool,
     /// The serial number that the cluster must have for a login. A caller that stores handles needs this
     /// check, because in another cluster those handles refer to different keys. A caller that finds its keys
     /// by [`KeyQuery`] doesn't need it.
@@ -199,7 +199,7 @@ impl CryptoUser {
     /// node responds.
     pub fn check_cluster(&self) -> Result<(), CallError> {
         let Some(serial) = &self.options.cluster_serial else { return Ok(()) };
-        let cluster = self.client.probe_patiently().map_err(CallError::Login)?;
+        let cluster = self.client.probe_with_reconnect().map_err(CallError::Login)?;
         if cluster.serial == *serial { Ok(()) } else { Err(CallError::ClusterReplaced) }
     }
 
@@ -233,7 +233,7 @@ impl CryptoUser {
         let result = call();
 
         if let Err(error) = &result
-            && self.options.announces_calls
+            && self.options.notifies_daemon
         {
             self.report(error);
         }
@@ -312,7 +312,7 @@ impl CryptoUser {
         call: Call<'_>,
         work: impl FnOnce(u64) -> Result<(Option<NodeId>, T)>,
     ) -> Result<T> {
-        if self.options.announces_calls {
+        if self.options.notifies_daemon {
             return self.client.watched(call, work);
         }
 
@@ -326,7 +326,7 @@ impl Attempt<'_> {
     fn send(&self, call: Option<Call<'_>>, request: &Request, options: SendOptions<'_>) -> Result<Response> {
         let client = &self.user.client;
         let result = match call {
-            Some(call) if self.user.options.announces_calls => client.send_call(call, request, options),
+            Some(call) if self.user.options.notifies_daemon => client.send_call(call, request, options),
             _ => client.send(request, options).map(|reply| reply.response),
         };
 

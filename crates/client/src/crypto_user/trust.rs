@@ -46,7 +46,7 @@ impl Attempt<'_> {
         self.filter(
             found,
             |object| !object.token || object.private,
-            |ownership, user| is_owner(ownership, user) || ownership.terms.share_with.contains(user),
+            |ownership, user| is_owner(ownership, user) || ownership.acl.share_with.contains(user),
         )
     }
 
@@ -88,7 +88,7 @@ impl Attempt<'_> {
             return Ok(Some(name));
         }
 
-        let cluster = client.probe_patiently().map_err(CallError::Search)?;
+        let cluster = client.probe_with_reconnect().map_err(CallError::Search)?;
         Ok(cluster.default_user.clone())
     }
 

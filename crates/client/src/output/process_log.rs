@@ -160,7 +160,7 @@ pub fn write(level: Level, message: fmt::Arguments<'_>) {
     };
     if let Some(error) = LOG.append(&path, &line) {
         let path = path.display();
-        tell_user(format_args!(
+        report_to_user(format_args!(
             "the log can't be written to {path}: {error}. Set STRONGROOM_LOG_FILE to a file that can be written"
         ));
     }
@@ -183,13 +183,13 @@ fn unix_time() -> Duration {
 }
 
 /// Prints a problem that the user must correct to standard error, regardless of the log level.
-pub fn tell_user(message: fmt::Arguments<'_>) {
+pub fn report_to_user(message: fmt::Arguments<'_>) {
     // If standard error fails too, there is nowhere left to report the problem.
     let _ = write_to_standard_error(&format!("strongroom[{}]: {message}\n", std::process::id()));
 }
 
 /// Forwards a client's message to this log. Pass this function to [`Client::log_to`](crate::Client::log_to).
-pub fn of_client(level: Level, message: &str) {
+pub fn write_client_message(level: Level, message: &str) {
     write(level, format_args!("{message}"));
 }
 

@@ -52,13 +52,13 @@ pub fn write(record: &CallRecord) {
 
     if let Some(error) = RECORDING.append(path, &(line + "\n")) {
         let path = path.display();
-        process_log::tell_user(format_args!(
+        process_log::report_to_user(format_args!(
             "STRONGROOM_TRACE: calls can't be recorded in {path}: {error}. Name a file that can be written"
         ));
     }
 
-    if record.facts.fault.is_some_and(strongroom_stacks::take_breakpoint) {
-        process_log::tell_user(format_args!(
+    if record.context.fault.is_some_and(strongroom_stacks::take_breakpoint) {
+        process_log::report_to_user(format_args!(
             "the fault hits {}, which returns {}",
             record.function, record.result
         ));

@@ -45,7 +45,7 @@ impl RetryRules {
     pub(super) fn new(retry: Retry, request: &Request, has_single_use_extras: bool) -> Self {
         let is_enabled = retry == Retry::Standard;
         let describes_call = match request {
-            Request::Announce(call) => !matches!(call.question, CallQuery::Rest(_)),
+            Request::Notify(call) => !matches!(call.question, CallQuery::Rest(_)),
             Request::Record(_) | Request::ReportFailure(_) | Request::LastRemoval => true,
             _ => false,
         };

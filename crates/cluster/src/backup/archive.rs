@@ -5,25 +5,25 @@ use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Write};
 
 use strongroom_crypto::x509::{PemKind, to_pem};
-use strongroom_formats::v2::{self, ImageItem};
+use strongroom_formats::v2::{self, ArchiveItem};
 use strongroom_model::{CloudHsmOptions, Profile, Role, UserName};
 use strongroom_node::state::{Record, RecordKey};
 
 use super::chunks::{ChunkReader, Position, Source, starts_part};
 use super::consistency::{check_archive, inconsistency_error};
 use super::envelope::modified_error;
-use super::{Header, ImageWriter, Lineage, Summary};
+use super::{ArchiveWriter, Header, Lineage, Summary};
 use crate::ClusterError;
 use crate::records::keys;
 
 /// A verified backup archive.
-pub struct Image {
+pub struct Archive {
     /// The archive's unencrypted header.
     pub header: Header,
     /// The format in which the archive was written.
     pub format: u32,
     /// The clusters in the archive. Formats 1 and 2 have exactly one.
-    pub clusters: Vec<ImageCluster>,
+    pub clusters: Vec<ArchivedCluster>,
     /// The rest of the installation, without the APIs' records and the nested backups. It is empty in formats
     /// 1 and 2.
     pub installation: v2::Installation,
@@ -35,7 +35,7 @@ pub struct Image {
 }
 
 /// The description of one cluster in an archive.
-pub struct ImageCluster {
+pub struct ArchivedCluster {
     /// The cluster's name and nodes. Both are empty in formats 1 and 2.
     pub layout: v2::ClusterLayout,
     /// The number of the cluster's users and objects.
@@ -67,7 +67,7 @@ enum PartKind {
     Installation,
 }
 
-impl Image {
+impl Archive {
     /// Reads and verifies every item, and builds the table of contents.
     pub(super) fn read(
         header: Header,
@@ -90,7 +90,7 @@ impl Image {
     }
 
     /// Returns the cluster that had the name `name` when it was backed up.
-    pub fn cluster(&self, name: &str) -> Option<&ImageCluster> {
+    pub fn cluster(&self, name: &str) -> Option<&ArchivedCluster> {
         self.clusters.iter().find(|cluster| cluster.layout.name == name)
     }
 
@@ -104,7 +104,7 @@ impl Image {
         let items = start.map(|start| self.chunks.read_part(start)).into_iter().flatten();
 
         items.map(|item| match item? {
-            ImageItem::ApiRecord(record) => Ok((record.key, record.value)),
+            ArchiveItem::ApiRecord(record) => Ok((record.key, record.value)),
             _ => Err(out_of_order_error()),
         })
     }
@@ -124,7 +124,7 @@ impl Image {
     pub fn copy_nested(&mut self, index: usize, out: &mut impl Write) -> io::Result<()> {
         let (_, start) = self.nested[index];
         for item in self.chunks.read_part(start) {
-            let ImageItem::NestedBytes(bytes) = item.map_err(io::Error::other)? else {
+            let ArchiveItem::NestedBytes(bytes) = item.map_err(io::Error::other)? else {
                 return Err(io::Error::other(out_of_order_error()));
             };
             out.write_all(&bytes)?;
@@ -137,9 +137,9 @@ impl Image {
     /// # Errors
     ///
     /// The same as for [`Self::copy_nested`].
-    pub fn copy_cluster(&mut self, index: usize, writer: &mut ImageWriter<impl Write>) -> io::Result<()> {
-        let ImageCluster { layout, head, start, .. } = &self.clusters[index];
-        writer.chunks.add(&ImageItem::Cluster(layout.clone(), head.clone()))?;
+    pub fn copy_cluster(&mut self, index: usize, writer: &mut ArchiveWriter<impl Write>) -> io::Result<()> {
+        let ArchivedCluster { layout, head, start, .. } = &self.clusters[index];
+        writer.chunks.add(&ArchiveItem::Cluster(layout.clone(), head.clone()))?;
 
         for item in self.chunks.read_part(*start) {
             writer.chunks.add(&item.map_err(io::Error::other)?)?;
@@ -153,7 +153,7 @@ impl Image {
         index: usize,
     ) -> impl Iterator<Item = Result<(RecordKey, Record), ClusterError>> {
         self.chunks.read_part(self.clusters[index].start).map(|item| match item? {
-            ImageItem::ClusterRecord(record) => decode_record(record),
+            ArchiveItem::ClusterRecord(record) => decode_record(record),
             _ => Err(out_of_order_error()),
         })
     }
@@ -196,25 +196,25 @@ impl Image {
     }
 
     /// Adds the part that `item` starts to the table of contents, and returns the part's kind.
-    fn start_part(&mut self, item: ImageItem, start: Position) -> PartKind {
+    fn start_part(&mut self, item: ArchiveItem, start: Position) -> PartKind {
         match item {
-            ImageItem::Cluster(layout, head) => {
-                self.clusters.push(ImageCluster::new(layout, head, start));
+            ArchiveItem::Cluster(layout, head) => {
+                self.clusters.push(ArchivedCluster::new(layout, head, start));
                 PartKind::Cluster
             }
-            ImageItem::Api(name) => {
+            ArchiveItem::Api(name) => {
                 self.apis.push((name, start));
                 PartKind::Api
             }
-            ImageItem::Nested(entry) => {
+            ArchiveItem::Nested(entry) => {
                 self.nested.push((entry, start));
                 PartKind::Nested
             }
-            ImageItem::Installation(installation) => {
+            ArchiveItem::Installation(installation) => {
                 self.installation = installation;
                 PartKind::Installation
             }
-            ImageItem::ClusterRecord(_) | ImageItem::ApiRecord(_) | ImageItem::NestedBytes(_) => {
+            ArchiveItem::ClusterRecord(_) | ArchiveItem::ApiRecord(_) | ArchiveItem::NestedBytes(_) => {
                 PartKind::None
             }
         }
@@ -225,18 +225,18 @@ impl Image {
     fn check_record(
         &mut self,
         part: PartKind,
-        item: ImageItem,
+        item: ArchiveItem,
         keys: &mut HashSet<Vec<u8>>,
     ) -> Result<(), ClusterError> {
         let (key, duplicate_description) = match (part, item) {
-            (PartKind::Cluster, ImageItem::ClusterRecord(stored)) => {
+            (PartKind::Cluster, ArchiveItem::ClusterRecord(stored)) => {
                 let cluster = self.clusters.last_mut().ok_or_else(out_of_order_error)?;
                 let (key, record) = decode_record(stored)?;
                 cluster.summarize(&key, &record);
                 (keys::encode(&key), "one record of a cluster twice")
             }
-            (PartKind::Api, ImageItem::ApiRecord(record)) => (record.key, "one record of an API twice"),
-            (PartKind::Nested, ImageItem::NestedBytes(_)) => return Ok(()),
+            (PartKind::Api, ArchiveItem::ApiRecord(record)) => (record.key, "one record of an API twice"),
+            (PartKind::Nested, ArchiveItem::NestedBytes(_)) => return Ok(()),
             _ => return Err(out_of_order_error()),
         };
 
@@ -247,7 +247,7 @@ impl Image {
     }
 }
 
-impl ImageCluster {
+impl ArchivedCluster {
     /// Creates the description of a cluster whose records haven't been read yet.
     fn new(layout: v2::ClusterLayout, head: v2::Backup, start: Position) -> Self {
         Self {

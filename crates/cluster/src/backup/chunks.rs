@@ -13,10 +13,10 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_formats::read_items;
-use strongroom_formats::v2::ImageItem;
+use strongroom_formats::v2::ArchiveItem;
 use strongroom_model::Blob;
 
-use super::envelope::{MAX_IMAGE, modified_error, read_error};
+use super::envelope::{MAX_ARCHIVE_SIZE, modified_error, read_error};
 use crate::ClusterError;
 
 /// A chunk is closed once its items have reached this size, in bytes.
@@ -91,7 +91,7 @@ impl<W: Write> ChunkWriter<W> {
 
     /// Adds an item. An item that starts a part also starts a new chunk, so that a reader can seek to the
     /// part.
-    pub(super) fn add(&mut self, item: &ImageItem) -> io::Result<()> {
+    pub(super) fn add(&mut self, item: &ArchiveItem) -> io::Result<()> {
         if self.items.len() >= TARGET_CHUNK_SIZE || (starts_part(item) && !self.items.is_empty()) {
             self.write_chunk(false)?;
         }
@@ -109,9 +109,10 @@ impl<W: Write> ChunkWriter<W> {
         self.items = Blob::new();
         self.next = self.next.after(sealed.len());
 
-        if sealed.len() > MAX_CHUNK_SIZE || self.next.offset > MAX_IMAGE as u64 {
-            let message =
-                format!("an image has at most {MAX_IMAGE} bytes, and its files at most {MAX_CHUNK_SIZE}");
+        if sealed.len() > MAX_CHUNK_SIZE || self.next.offset > MAX_ARCHIVE_SIZE as u64 {
+            let message = format!(
+                "an image has at most {MAX_ARCHIVE_SIZE} bytes, and its files at most {MAX_CHUNK_SIZE}"
+            );
             return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
         }
 
@@ -148,7 +149,7 @@ impl<R: Read + Seek> ChunkReader<R> {
     pub(super) fn read_chunk(
         &mut self,
         position: Position,
-    ) -> Result<(Vec<ImageItem>, Option<Position>), ClusterError> {
+    ) -> Result<(Vec<ArchiveItem>, Option<Position>), ClusterError> {
         let (plain, next) = self.decrypt(position)?;
         Ok((read_items(&plain).map_err(|_| modified_error())?, next))
     }
@@ -158,7 +159,7 @@ impl<R: Read + Seek> ChunkReader<R> {
     pub(super) fn read_part(
         &mut self,
         start: Position,
-    ) -> impl Iterator<Item = Result<ImageItem, ClusterError>> {
+    ) -> impl Iterator<Item = Result<ArchiveItem, ClusterError>> {
         let mut next_chunk = Some(start);
         let mut items = Vec::new().into_iter();
         let mut is_first_item = true;
@@ -185,6 +186,6 @@ impl<R: Read + Seek> ChunkReader<R> {
 }
 
 /// Returns whether `item` starts a new part of the archive, rather than belonging to the current part.
-pub(super) const fn starts_part(item: &ImageItem) -> bool {
-    !matches!(item, ImageItem::ClusterRecord(_) | ImageItem::ApiRecord(_) | ImageItem::NestedBytes(_))
+pub(super) const fn starts_part(item: &ArchiveItem) -> bool {
+    !matches!(item, ArchiveItem::ClusterRecord(_) | ArchiveItem::ApiRecord(_) | ArchiveItem::NestedBytes(_))
 }

@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 use strongroom_formats::v2::{ClusterLayout, Installation};
 use strongroom_model::{Role, UserName};
 
-use super::{Image, ImageCluster};
+use super::{Archive, ArchivedCluster};
 use crate::ClusterError;
 
 /// Fails with the first inconsistency in `archive` that would prevent a restore.
-pub(super) fn check_archive(archive: &Image) -> Result<(), ClusterError> {
+pub(super) fn check_archive(archive: &Archive) -> Result<(), ClusterError> {
     if has_duplicates(archive.clusters.iter().map(|cluster| &cluster.layout.name)) {
         return Err(inconsistency_error("two clusters with one name"));
     }
@@ -34,7 +34,7 @@ pub(super) fn inconsistency_error(what: &str) -> ClusterError {
     ClusterError::Backup(format!("it has {what}, which Strongroom never writes: use another backup"))
 }
 
-fn check_cluster(ImageCluster { layout, head, .. }: &ImageCluster) -> Result<(), ClusterError> {
+fn check_cluster(ArchivedCluster { layout, head, .. }: &ArchivedCluster) -> Result<(), ClusterError> {
     // A restore in place passes the serial number on to clients, and messages include it.
     if head.serial.len() != 16 || !head.serial.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return Err(inconsistency_error("an invalid serial number"));

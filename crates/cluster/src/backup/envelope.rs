@@ -20,12 +20,12 @@ use strongroom_formats::{HOME, READABLE_SINCE, read, records_in, v2};
 use strongroom_model::{Blob, Hash, KeyType, Mechanism, MechanismType};
 
 use super::chunks::{ChunkCipher, ChunkReader, Source};
-use super::{Image, legacy};
+use super::{Archive, legacy};
 use crate::ClusterError;
 
 /// The maximum size of an archive, in bytes. It is enough for the million certificates that a private CA can
 /// issue.
-pub const MAX_IMAGE: usize = 2 * 1024 * 1024 * 1024;
+pub const MAX_ARCHIVE_SIZE: usize = 2 * 1024 * 1024 * 1024;
 const MAGIC: &[u8; 16] = b"STRONGROOM-IMAGE";
 /// The first format whose content is encrypted in chunks.
 const FIRST_CHUNKED_FORMAT: u32 = 5;
@@ -51,7 +51,7 @@ pub struct BackupRoots {
 }
 
 /// An archive whose header has been parsed. None of its content has been authenticated yet.
-pub struct SealedImage<R> {
+pub struct SealedArchive<R> {
     source: R,
     len: u64,
     format: u32,
@@ -104,7 +104,7 @@ impl BackupRoots {
     }
 }
 
-impl<R: Read + Seek> SealedImage<R> {
+impl<R: Read + Seek> SealedArchive<R> {
     /// Parses the header of an archive. This reads only the first 2 KiB.
     ///
     /// # Errors
@@ -113,7 +113,7 @@ impl<R: Read + Seek> SealedImage<R> {
     /// format.
     pub fn parse(mut source: R) -> Result<Self, ClusterError> {
         let len = source.seek(SeekFrom::End(0)).map_err(read_error)?;
-        if len > MAX_IMAGE as u64 {
+        if len > MAX_ARCHIVE_SIZE as u64 {
             return Err(ClusterError::Backup(format!("it has {len} bytes, and is larger than any backup")));
         }
 
@@ -173,7 +173,7 @@ impl<R: Read + Seek> SealedImage<R> {
     ///
     /// [`ClusterError::OtherBackupKeys`] if the archive needs other root keys, or [`ClusterError::Backup`] if
     /// it was modified, can't be read or is inconsistent.
-    pub fn open(self, roots: &BackupRoots) -> Result<Image, ClusterError>
+    pub fn open(self, roots: &BackupRoots) -> Result<Archive, ClusterError>
     where
         R: 'static,
     {
@@ -183,11 +183,11 @@ impl<R: Read + Seek> SealedImage<R> {
 
         let chunks = if format < FIRST_CHUNKED_FORMAT {
             let converted = legacy::convert(format, self.decrypt_unchunked(roots)?, roots, header.clone())?;
-            SealedImage::parse(Cursor::new(converted))?.into_chunks(roots)?
+            SealedArchive::parse(Cursor::new(converted))?.into_chunks(roots)?
         } else {
             self.into_chunks(roots)?
         };
-        Image::read(header, format, chunks)
+        Archive::read(header, format, chunks)
     }
 
     fn into_chunks(self, roots: &BackupRoots) -> Result<ChunkReader<Box<dyn Source>>, ClusterError>

@@ -3,15 +3,15 @@
 
 use std::io;
 
-use strongroom_formats::v2::{self, ImageItem};
+use strongroom_formats::v2::{self, ArchiveItem};
 use strongroom_formats::{Unreadable, read, records_in};
 use strongroom_model::Blob;
 
 use super::envelope::{modified_error, read_error};
-use super::{BackupRoots, Header, ImageWriter};
+use super::{ArchiveWriter, BackupRoots, Header};
 use crate::ClusterError;
 
-/// The first format whose content is a [`v2::Image`]. Earlier formats contain just one cluster.
+/// The first format whose content is a [`v2::Archive`]. Earlier formats contain just one cluster.
 const FIRST_INSTALLATION_FORMAT: u32 = 3;
 
 /// Converts `plain`, the decrypted content of an archive of `format`, into a complete archive of the current
@@ -26,18 +26,18 @@ pub(super) fn convert(
     drop(plain);
 
     let mut archive = Vec::new();
-    let writer = ImageWriter::new(&mut archive, roots, header).map_err(read_error)?;
+    let writer = ArchiveWriter::new(&mut archive, roots, header).map_err(read_error)?;
     write_content(writer, decoded.map_err(|_| modified_error())?).map_err(read_error)?;
     Ok(archive)
 }
 
-fn decode(format: u32, plain: &[u8]) -> Result<v2::Image, Unreadable> {
+fn decode(format: u32, plain: &[u8]) -> Result<v2::Archive, Unreadable> {
     if format >= FIRST_INSTALLATION_FORMAT {
         return read(records_in(format), plain);
     }
 
     let cluster = read(records_in(format), plain)?;
-    Ok(v2::Image {
+    Ok(v2::Archive {
         clusters: vec![(v2::ClusterLayout::default(), cluster)],
         installation: v2::Installation::default(),
     })
@@ -45,14 +45,14 @@ fn decode(format: u32, plain: &[u8]) -> Result<v2::Image, Unreadable> {
 
 /// Writes `content` as a stream of items, moving the embedded records and nested backups into parts of their
 /// own.
-fn write_content(mut writer: ImageWriter<&mut Vec<u8>>, content: v2::Image) -> io::Result<()> {
-    let v2::Image { clusters, mut installation } = content;
+fn write_content(mut writer: ArchiveWriter<&mut Vec<u8>>, content: v2::Archive) -> io::Result<()> {
+    let v2::Archive { clusters, mut installation } = content;
 
     for (layout, mut head) in clusters {
         let records = std::mem::take(&mut head.records);
-        writer.chunks.add(&ImageItem::Cluster(layout, head))?;
+        writer.chunks.add(&ArchiveItem::Cluster(layout, head))?;
         for record in records {
-            writer.chunks.add(&ImageItem::ClusterRecord(record))?;
+            writer.chunks.add(&ArchiveItem::ClusterRecord(record))?;
         }
     }
 
@@ -62,7 +62,7 @@ fn write_content(mut writer: ImageWriter<&mut Vec<u8>>, content: v2::Image) -> i
     }
 
     for nested in std::mem::take(&mut installation.backups) {
-        writer.add_nested(nested.entry, &nested.image[..])?;
+        writer.add_nested(nested.entry, &nested.archive[..])?;
     }
     writer.finish(installation)
 }

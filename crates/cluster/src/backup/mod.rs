@@ -16,8 +16,8 @@ mod restore;
 mod snapshot;
 mod writer;
 
-pub use archive::{Image, ImageCluster};
-pub use envelope::{BackupRoots, Header, MAX_IMAGE, SealedImage};
+pub use archive::{Archive, ArchivedCluster};
+pub use envelope::{BackupRoots, Header, MAX_ARCHIVE_SIZE, SealedArchive};
 pub use restore::RestoreOptions;
 pub use snapshot::{Backup, Lineage, Summary};
-pub use writer::ImageWriter;
+pub use writer::ArchiveWriter;

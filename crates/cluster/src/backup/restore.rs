@@ -12,7 +12,7 @@ use strongroom_node::Clock;
 use strongroom_node::state::{Policy, Record, RecordKey, Revision, User};
 use strongroom_store::{Snapshot, Store, Write};
 
-use super::Image;
+use super::Archive;
 use super::envelope::modified_error;
 use crate::commit::draft::Draft;
 use crate::create::{check_label, check_name_and_node_count, new_serial};
@@ -108,7 +108,7 @@ impl Cluster {
     /// was opened.
     pub fn restore(
         store: Arc<dyn Store>,
-        archive: &mut Image,
+        archive: &mut Archive,
         index: usize,
         options: &RestoreOptions,
         root: &SealingKey,

@@ -2,7 +2,7 @@
 
 use std::io::{self, Read, Write};
 
-use strongroom_formats::v2::{ImageItem, Installation, RawRecord};
+use strongroom_formats::v2::{ArchiveItem, Installation, RawRecord};
 
 use super::chunks::{ChunkWriter, TARGET_CHUNK_SIZE};
 use super::{Backup, BackupRoots, Header};
@@ -10,12 +10,12 @@ use super::{Backup, BackupRoots, Header};
 /// Writes a backup archive to an output.
 ///
 /// All methods return the output's I/O errors, and fail with [`io::ErrorKind::FileTooLarge`] if the archive
-/// would exceed [`MAX_IMAGE`](super::MAX_IMAGE).
-pub struct ImageWriter<W> {
+/// would exceed [`MAX_ARCHIVE_SIZE`](super::MAX_ARCHIVE_SIZE).
+pub struct ArchiveWriter<W> {
     pub(super) chunks: ChunkWriter<W>,
 }
 
-impl<W: Write> ImageWriter<W> {
+impl<W: Write> ArchiveWriter<W> {
     /// Generates a key for a new archive, and writes the archive's header.
     pub fn new(out: W, roots: &BackupRoots, header: Header) -> io::Result<Self> {
         let cipher = roots.new_cipher(header).map_err(io::Error::other)?;
@@ -24,9 +24,9 @@ impl<W: Write> ImageWriter<W> {
 
     /// Adds a cluster with all its records.
     pub fn add_cluster(&mut self, backup: &Backup) -> io::Result<()> {
-        self.chunks.add(&ImageItem::Cluster(backup.layout.clone(), backup.head.clone()))?;
+        self.chunks.add(&ArchiveItem::Cluster(backup.layout.clone(), backup.head.clone()))?;
         for record in backup.stored_records() {
-            self.chunks.add(&ImageItem::ClusterRecord(record))?;
+            self.chunks.add(&ArchiveItem::ClusterRecord(record))?;
         }
         Ok(())
     }
@@ -38,29 +38,29 @@ impl<W: Write> ImageWriter<W> {
         name: &str,
         records: impl Iterator<Item = (Vec<u8>, Vec<u8>)>,
     ) -> io::Result<()> {
-        self.chunks.add(&ImageItem::Api(name.to_owned()))?;
+        self.chunks.add(&ArchiveItem::Api(name.to_owned()))?;
         for (key, value) in records {
-            self.chunks.add(&ImageItem::ApiRecord(RawRecord { key, value }))?;
+            self.chunks.add(&ArchiveItem::ApiRecord(RawRecord { key, value }))?;
         }
         Ok(())
     }
 
     /// Embeds another backup, given its `entry` in the list of backups and its `archive`.
     pub fn add_nested(&mut self, entry: Vec<u8>, mut archive: impl Read) -> io::Result<()> {
-        self.chunks.add(&ImageItem::Nested(entry))?;
+        self.chunks.add(&ArchiveItem::Nested(entry))?;
 
         loop {
             let mut bytes = Vec::new();
             if archive.by_ref().take(TARGET_CHUNK_SIZE as u64).read_to_end(&mut bytes)? == 0 {
                 return Ok(());
             }
-            self.chunks.add(&ImageItem::NestedBytes(bytes))?;
+            self.chunks.add(&ArchiveItem::NestedBytes(bytes))?;
         }
     }
 
     /// Adds the rest of the installation, and completes the archive.
     pub fn finish(mut self, installation: Installation) -> io::Result<()> {
-        self.chunks.add(&ImageItem::Installation(installation))?;
+        self.chunks.add(&ArchiveItem::Installation(installation))?;
         self.chunks.finish()
     }
 }

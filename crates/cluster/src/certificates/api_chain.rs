@@ -1,7 +1,7 @@
 //! A name-constrained certificate chain for the AWS APIs. It lets their clients trust the home directory's
 //! CA, but only for the APIs' host names and addresses.
 
-use strongroom_crypto::x509::{Certificate, CertificateOrder, Issuer, PermittedNames, Usage};
+use strongroom_crypto::x509::{Certificate, CertificateTemplate, Issuer, PermittedNames, Usage};
 use strongroom_model::Result;
 
 use super::Authority;
@@ -32,7 +32,7 @@ impl ApiChain {
     /// `CKR_FUNCTION_FAILED` for a name that isn't ASCII, or any error of AWS-LC.
     pub fn new(authority: &Authority, names: &PermittedNames, now: u64) -> Result<Self> {
         let key = new_ec_key()?;
-        let order = CertificateOrder {
+        let order = CertificateTemplate {
             subject: &format!("CN=Strongroom root for the AWS APIs,OU={},{ORGANIZATION}", super::random_id()),
             public_key_info: &key.public_key_info()?,
             usage: Usage::ServerAuthority(names.clone()),
@@ -43,7 +43,7 @@ impl ApiChain {
         };
         let root = Issuer { key: &key, certificate: None }.issue(&order)?;
 
-        let intermediate = Issuer { key: &key, certificate: Some(&root) }.issue(&CertificateOrder {
+        let intermediate = Issuer { key: &key, certificate: Some(&root) }.issue(&CertificateTemplate {
             subject: &authority.certificate().subject(),
             public_key_info: &authority.certificate().public_key_info()?,
             ..order
@@ -73,7 +73,7 @@ impl ApiChain {
         }
 
         let any_address = PermittedNames { networks: Default::default(), ..names.clone() };
-        names.are_those_of(&self.intermediate) || any_address.are_those_of(&self.intermediate)
+        names.matches(&self.intermediate) || any_address.matches(&self.intermediate)
     }
 
     /// Returns the intermediate and the root certificate as PEM, in that order.
@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn chain_for_all_addresses_also_serves_the_loopback() {
         let now = 1_800_000_000;
-        let authority = Authority::make(AuthorityKind::Customer, now).unwrap();
+        let authority = Authority::generate(AuthorityKind::Customer, now).unwrap();
         let all = PermittedNames { domains: ["localhost".to_owned()].into(), networks: Default::default() };
         let loopback = PermittedNames { networks: [([127, 0, 0, 0].into(), 8)].into(), ..all.clone() };
 

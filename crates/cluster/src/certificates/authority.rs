@@ -4,7 +4,7 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use strongroom_crypto::x509::{Certificate, CertificateOrder, Issuer, Usage};
+use strongroom_crypto::x509::{Certificate, CertificateTemplate, Issuer, Usage};
 use strongroom_crypto::{Key, generate_pair, parse_pkcs8, to_pkcs8};
 use strongroom_model::{
     AttributeType, Attributes, Blob, Error, Mechanism, MechanismType, Result, ReturnCode,
@@ -64,10 +64,10 @@ impl Authority {
     /// # Errors
     ///
     /// Fails if AWS-LC can't generate the key or sign the certificate.
-    pub fn make(kind: AuthorityKind, now: u64) -> Result<Self> {
+    pub fn generate(kind: AuthorityKind, now: u64) -> Result<Self> {
         let key = kind.new_key()?;
         let public_key_info = key.public_key_info()?;
-        let order = CertificateOrder {
+        let order = CertificateTemplate {
             subject: &kind.subject(),
             public_key_info: &public_key_info,
             usage: Usage::Authority(None),
@@ -124,7 +124,7 @@ impl Authority {
     /// `CKR_FUNCTION_FAILED` for a name that isn't ASCII, or any error of AWS-LC.
     pub fn certify_apis(&self, names: Vec<String>, validity: RangeInclusive<u64>) -> Result<(Vec<u8>, Blob)> {
         let key = new_ec_key()?;
-        let certificate = self.issuer().issue(&CertificateOrder {
+        let certificate = self.issuer().issue(&CertificateTemplate {
             subject: &format!("CN=Strongroom AWS APIs,{ORGANIZATION}"),
             public_key_info: &key.public_key_info()?,
             usage: Usage::Server(names),
@@ -166,7 +166,7 @@ pub(super) fn certify(
     now: u64,
 ) -> Result<Certificate> {
     let public_key_info = key.public_key_info()?;
-    issuer.issue(&CertificateOrder {
+    issuer.issue(&CertificateTemplate {
         subject,
         public_key_info: &public_key_info,
         usage,

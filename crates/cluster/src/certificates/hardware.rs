@@ -29,8 +29,8 @@ impl HardwareRoots {
     /// Fails if AWS-LC can't generate a key or sign a certificate.
     pub fn generate(now: u64) -> Result<Self> {
         Ok(Self {
-            aws: Authority::make(AuthorityKind::AwsRoot, now)?,
-            manufacturer: Authority::make(AuthorityKind::ManufacturerRoot, now)?,
+            aws: Authority::generate(AuthorityKind::AwsRoot, now)?,
+            manufacturer: Authority::generate(AuthorityKind::ManufacturerRoot, now)?,
         })
     }
 

@@ -34,7 +34,7 @@ use crate::{Cluster, ClusterError};
 
 /// Selects who issues the TLS certificate of a new cluster.
 #[derive(Clone, Default)]
-pub enum Issue {
+pub enum CertificateSource {
     /// The cluster gets no key and no certificate, so clients can only use its local sockets.
     #[default]
     Nothing,
@@ -88,7 +88,7 @@ pub struct TrustedClients {
     pub enforced: bool,
 }
 
-impl Issue {
+impl CertificateSource {
     /// Generates a new cluster's key and its initial certificates, or returns `None` if the cluster gets no
     /// key.
     pub(crate) fn generate_identity(

@@ -7,7 +7,7 @@
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
 
-use strongroom_node::state::{Admission, RecordKey, Replica, Revision, TicketOrigin};
+use strongroom_node::state::{RecordKey, Replica, Revision, TicketAuthorization, TicketOrigin};
 use strongroom_store::SharedStore;
 use strongroom_store::etcd::{DaemonId, ProgramId, RemoteLogin};
 
@@ -21,15 +21,15 @@ impl CommitCoordinator {
     /// the ticket, and that later logouts wait for this daemon. Returns `false` if that can't be ensured, for
     /// example because etcd doesn't respond.
     ///
-    /// `admission` caches the result, which stays valid until the cluster moves to another store.
+    /// `authorization` caches the result, which stays valid until the cluster moves to another store.
     pub(crate) fn register_ticket(
         &self,
         link: &ReplicationLink,
         origin: &TicketOrigin,
-        admission: &mut Admission,
+        authorization: &mut TicketAuthorization,
     ) -> bool {
         let store_number = self.store_number.load(Ordering::Acquire);
-        if admission.store_number == store_number {
+        if authorization.store_number == store_number {
             return true;
         }
 
@@ -41,10 +41,10 @@ impl CommitCoordinator {
             else {
                 return false;
             };
-            admission.guest = Some(Box::new(login));
+            authorization.remote_login = Some(Box::new(login));
         }
 
-        admission.store_number = store_number;
+        authorization.store_number = store_number;
         true
     }
 

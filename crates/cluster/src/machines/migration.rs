@@ -2,6 +2,7 @@
 //! serving requests during the move, but changes wait until it is complete.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 
 use strongroom_crypto::seal::SealingKey;
@@ -33,7 +34,7 @@ impl Cluster {
         &self,
         target: Arc<dyn Store>,
         roots: &[&SealingKey],
-        before_last_commit: impl FnOnce() -> Result<(), String>,
+        before_last_commit: impl FnOnce() -> io::Result<()>,
     ) -> Result<(), ClusterError> {
         let coordinator = &self.coordinator;
         let own_nodes = self.own_nodes();
@@ -134,7 +135,7 @@ fn copy_records(
     snapshot: &Snapshot,
     target: &dyn Store,
     roots: &[&SealingKey],
-    before_last_commit: impl FnOnce() -> Result<(), String>,
+    before_last_commit: impl FnOnce() -> io::Result<()>,
 ) -> Result<(), ClusterError> {
     let existing = target.load()?;
     if !Cluster::is_left_over(&existing, snapshot, roots) {
@@ -156,7 +157,7 @@ fn copy_records(
         target.copy(0, batch, 0)?;
     }
 
-    before_last_commit().map_err(ClusterError::Rejected)?;
+    before_last_commit().map_err(|error| ClusterError::Rejected(error.to_string()))?;
     target.copy(0, vec![Write { key: RESTORING.to_owned(), value: None }], snapshot.revision)?;
 
     if target.load()? != *snapshot {

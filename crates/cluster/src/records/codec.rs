@@ -49,7 +49,7 @@ impl Persistent for u64 {
 impl Persistent for Meta {
     fn encode(&self) -> Blob {
         let Self { name, serial, token_serial, profile, nodes, epoch, masking, previous } = self;
-        let previous = if *previous == v2::FormerKeys::default() { None } else { Some(previous.clone()) };
+        let previous = if *previous == v2::PreviousKeys::default() { None } else { Some(previous.clone()) };
 
         write(&v2::Cluster {
             name: name.clone(),

@@ -2,7 +2,7 @@
 //! it holds the masking key, which decrypts all other records.
 
 use strongroom_crypto::seal::SealingKey;
-use strongroom_formats::v2::FormerKeys;
+use strongroom_formats::v2::PreviousKeys;
 use strongroom_formats::{NEWEST, Unreadable};
 use strongroom_model::{Blob, Error, NodeId, Profile};
 use strongroom_node::state::Revision;
@@ -34,7 +34,7 @@ pub(crate) struct Meta {
     /// The current masking key.
     pub(crate) masking: Blob,
     /// What is still needed of previous masking keys.
-    pub(crate) previous: FormerKeys,
+    pub(crate) previous: PreviousKeys,
 }
 
 /// The meta record of an open cluster, in both its decrypted and its stored form.
@@ -174,7 +174,7 @@ mod tests {
             nodes: vec![NodeId(0), NodeId(1)],
             epoch: 1,
             masking: Blob::from([9; 32]),
-            previous: FormerKeys::default(),
+            previous: PreviousKeys::default(),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use strongroom_model::{Error, Handle, ReturnCode, Role, UserName};
 use strongroom_node::state::{
-    Admission, Change, ClusterHandle, CommitError, Expect, RecordKey, Revision, TicketOrigin,
+    Change, ClusterHandle, CommitError, Expect, RecordKey, Revision, TicketAuthorization, TicketOrigin,
 };
 use strongroom_wire::Member;
 
@@ -44,22 +44,6 @@ impl NodeClusterHandle {
 
     fn ensure_connected(&self) -> Result<(), Error> {
         if self.is_connected() { Ok(()) } else { self.reconnect() }
-    }
-
-    /// Fails if the node has a stale version of any of the records in `keys`.
-    fn check_not_stale(&self, keys: &[RecordKey]) -> Result<(), Error> {
-        let Some(stale) = self.coordinator.first_stale_record(self.link.id(), keys) else { return Ok(()) };
-
-        let record = match &stale {
-            RecordKey::User(role, name) => format!("the record of {role} {name}"),
-            _ => "the policy".to_owned(),
-        };
-        let message = format!(
-            "node {} has an older version of {record} than the cluster, from when it couldn't be reached: nothing was \
-             changed; `strongroom user replicate` brings it up to date",
-            self.link.id().0
-        );
-        Err(Error::new(ReturnCode::FUNCTION_FAILED, message))
     }
 
     /// Returns the error for a change that conflicted. If the change depends on a record that is stale on
@@ -131,11 +115,11 @@ impl ClusterHandle for NodeClusterHandle {
         !self.coordinator.disconnected_nodes().is_empty()
     }
 
-    fn settled(&self) -> Revision {
+    fn synced_revision(&self) -> Revision {
         self.coordinator.synced.load(Ordering::Acquire)
     }
 
-    fn settle(&self, revision: Revision) {
+    fn sync(&self, revision: Revision) {
         self.coordinator.sync(revision);
     }
 
@@ -143,16 +127,27 @@ impl ClusterHandle for NodeClusterHandle {
         self.coordinator.daemon_id().map(|daemon| daemon.0)
     }
 
-    fn admit(&self, origin: &TicketOrigin, admission: &mut Admission) -> bool {
-        self.coordinator.register_ticket(&self.link, origin, admission)
+    fn authorize_ticket(&self, origin: &TicketOrigin, authorization: &mut TicketAuthorization) -> bool {
+        self.coordinator.register_ticket(&self.link, origin, authorization)
     }
 
-    fn settle_logout(&self, revision: Revision, origin: &TicketOrigin) {
+    fn sync_logout(&self, revision: Revision, origin: &TicketOrigin) {
         self.coordinator.sync_logout(revision, origin);
     }
 
-    fn must_not_be_stale(&self, keys: &[RecordKey]) -> Result<(), Error> {
-        self.check_not_stale(keys)
+    fn check_not_stale(&self, keys: &[RecordKey]) -> Result<(), Error> {
+        let Some(stale) = self.coordinator.first_stale_record(self.link.id(), keys) else { return Ok(()) };
+
+        let record = match &stale {
+            RecordKey::User(role, name) => format!("the record of {role} {name}"),
+            _ => "the policy".to_owned(),
+        };
+        let message = format!(
+            "node {} has an older version of {record} than the cluster, from when it couldn't be reached: nothing was \
+             changed; `strongroom user replicate` brings it up to date",
+            self.link.id().0
+        );
+        Err(Error::new(ReturnCode::FUNCTION_FAILED, message))
     }
 
     fn is_logged_in(&self, role: Role, user: &UserName) -> bool {

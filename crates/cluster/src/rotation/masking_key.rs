@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::mem::{replace, take};
 
 use strongroom_crypto::seal::SealingKey;
-use strongroom_formats::v2::FormerKey;
+use strongroom_formats::v2::PreviousKey;
 use strongroom_model::Blob;
 use strongroom_model::limits::TICKET_SECONDS;
 use strongroom_node::state::{LoginId, MaskingKeySet, Revision};
@@ -94,9 +94,9 @@ impl Cluster {
                 return Err(ClusterError::Rejected("another machine has replaced it meanwhile".to_owned()));
             }
 
-            for FormerKey { key, replaced } in take(&mut meta.previous.masking) {
+            for PreviousKey { key, replaced } in take(&mut meta.previous.masking) {
                 let key = MaskingKeySet::ticket_key(&SealingKey::from_bytes(key)?).to_bytes();
-                meta.previous.tickets.push(FormerKey { key, replaced });
+                meta.previous.tickets.push(PreviousKey { key, replaced });
             }
             self.seal_with_current_logins(meta, open_meta, version)
         })
@@ -135,7 +135,7 @@ fn with_new_masking_key(mut meta: Meta, now: u64) -> Meta {
     }
 
     let key = replace(&mut meta.masking, SealingKey::generate().to_bytes());
-    meta.previous.masking.push(FormerKey { key, replaced: now });
+    meta.previous.masking.push(PreviousKey { key, replaced: now });
 
     // A ticket key is no longer needed once all tickets under it have expired.
     meta.previous.tickets.retain(|previous| now.saturating_sub(previous.replaced) <= TICKET_SECONDS);

@@ -143,7 +143,7 @@ impl World {
             // A daemon that couldn't tell something tries again after a quarter of a second.
             self.clock.pass(Duration::from_millis(300));
             self.disk.run_threads();
-            self.daemons().for_each(|(cluster, _)| drop(cluster.forget_removed()));
+            self.daemons().for_each(|(cluster, _)| drop(cluster.drop_removed_nodes()));
         }
     }
 

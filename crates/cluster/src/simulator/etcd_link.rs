@@ -27,7 +27,7 @@ const LONGEST_WAIT: Duration = Duration::from_millis(400);
 pub(super) struct EtcdLink {
     etcd: Arc<SimEtcd>,
     daemon: u8,
-    memo: MemoryMarker,
+    marker: MemoryMarker,
     inner: Mutex<Inner>,
 }
 
@@ -65,8 +65,8 @@ struct SimWatch {
 
 impl EtcdLink {
     pub(super) fn new(etcd: &Arc<SimEtcd>, daemon: u8) -> Arc<Self> {
-        let (memo, inner) = (MemoryMarker::default(), Mutex::default());
-        Arc::new(Self { etcd: Arc::clone(etcd), daemon, memo, inner })
+        let (marker, inner) = (MemoryMarker::default(), Mutex::default());
+        Arc::new(Self { etcd: Arc::clone(etcd), daemon, marker, inner })
     }
 
     pub(super) fn is_paused(&self) -> bool {
@@ -80,7 +80,7 @@ impl EtcdLink {
 
     /// Returns what the daemon acknowledged last.
     pub(super) fn acknowledged(&self) -> Option<Acknowledged> {
-        *self.memo.0.lock()
+        *self.marker.0.lock()
     }
 
     /// Has the daemon rely on the present etcd, as `strongroom store accept` does.
@@ -98,7 +98,7 @@ impl EtcdLink {
             daemon: DaemonId([self.daemon; 16]),
             machine: format!("machine-{}", self.daemon),
             place: vec![self.daemon],
-            memo: Box::new(self.memo.clone()),
+            marker: Box::new(self.marker.clone()),
         }
     }
 
@@ -210,7 +210,7 @@ impl EtcdClient for EtcdLink {
         slow_since + (now - slow_since) / SLOW_CLOCK
     }
 
-    fn clock(&self) -> u64 {
+    fn unix_time(&self) -> u64 {
         strongroom_node::Clock::now(&*self.etcd.clock)
     }
 

@@ -53,11 +53,11 @@ impl View {
             }),
             ExpectedOperation::Use(handle, approvals) => self.object(*handle).is_some_and(|object| {
                 crypto_user.is_some_and(|user| shares(object, user))
-                    && enough(object.terms.use_quorum, *approvals)
+                    && enough(object.acl.use_quorum, *approvals)
             }),
             ExpectedOperation::Manage(handle, approvals) => self.object(*handle).is_some_and(|object| {
                 crypto_user.is_some_and(|user| owns(object, user))
-                    && enough(object.terms.manage_quorum, *approvals)
+                    && enough(object.acl.manage_quorum, *approvals)
             }),
             ExpectedOperation::ShareWith(handle, with, approvals) => {
                 self.allows(who, &ExpectedOperation::Manage(*handle, *approvals))
@@ -75,10 +75,10 @@ impl View {
     pub(super) fn asks_for_approval(&self, expected_operation: &ExpectedOperation<'_>) -> bool {
         match expected_operation {
             ExpectedOperation::Use(handle, _) => {
-                self.object(*handle).is_some_and(|object| object.terms.use_quorum > 1)
+                self.object(*handle).is_some_and(|object| object.acl.use_quorum > 1)
             }
             ExpectedOperation::Manage(handle, _) | ExpectedOperation::ShareWith(handle, ..) => {
-                self.object(*handle).is_some_and(|object| object.terms.manage_quorum > 1)
+                self.object(*handle).is_some_and(|object| object.acl.manage_quorum > 1)
             }
             ExpectedOperation::Officer(Some(service), _) => self.needed(*service) > 1,
             _ => false,
@@ -106,7 +106,7 @@ fn owns(object: &StoredObject, user: &UserName) -> bool {
 }
 
 fn shares(object: &StoredObject, user: &UserName) -> bool {
-    owns(object, user) || object.terms.share_with.contains(user)
+    owns(object, user) || object.acl.share_with.contains(user)
 }
 
 fn enough(needed: u8, approvals: usize) -> bool {

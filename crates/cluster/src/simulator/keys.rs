@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use strongroom_model::{
-    AttributeType as A, Attributes, Blob, Handle, KeyTerms, Mechanism, MechanismType, NodeId, ObjectLocation,
+    AttributeType as A, Attributes, Blob, Handle, KeyAcl, Mechanism, MechanismType, NodeId, ObjectLocation,
     Profile, Role,
 };
 use strongroom_node::Node;
@@ -20,7 +20,7 @@ use super::world::World;
 impl World {
     pub(super) fn make_key(&mut self, client: usize, node: &Arc<Node>) -> Result<Action, String> {
         let token = self.rng.chance(650);
-        let terms = if token && self.rng.chance(300) { self.terms() } else { KeyTerms::default() };
+        let terms = if token && self.rng.chance(300) { self.terms() } else { KeyAcl::default() };
         self.make_key_under(client, node, token, terms)
     }
 
@@ -29,7 +29,7 @@ impl World {
         client: usize,
         node: &Arc<Node>,
         token: bool,
-        terms: KeyTerms,
+        terms: KeyAcl,
     ) -> Result<Action, String> {
         // Without a login, a session key is public unless its template says otherwise.
         let template = Attributes::new()
@@ -39,7 +39,7 @@ impl World {
             .with(A::SIGN, true)
             .with(A::LABEL, b"sim".as_slice());
         let mechanism = Mechanism::plain(MechanismType::GENERIC_SECRET_KEY_GEN);
-        let extras = Extras { terms: terms.clone(), ..Extras::default() };
+        let extras = Extras { acl: terms.clone(), ..Extras::default() };
         let request = Request::GenerateKey { mechanism, template };
         let answer = self.ask(client, node, Some(extras), request)?;
         let available = !token || self.is_available(client, &answer);
@@ -126,7 +126,7 @@ impl World {
             ExpectedOperation::Manage(handle, 0)
         };
         let shares = |view: &View| {
-            view.objects.get(&handle).is_some_and(|(_, object)| object.terms.share_with.contains(&user))
+            view.objects.get(&handle).is_some_and(|(_, object)| object.acl.share_with.contains(&user))
         };
         let sure = shares(&answer.view) != shared && self.is_available(client, &answer);
         let sure = sure && handle.location() == ObjectLocation::Cluster && !guarded(&answer.view, handle);
@@ -231,10 +231,10 @@ impl World {
     }
 
     /// Chooses the sharing and the quorum values of a new key.
-    fn terms(&mut self) -> KeyTerms {
+    fn terms(&mut self) -> KeyAcl {
         let share_with = vec![self.some_name(Role::CryptoUser)];
         let quorum = if self.rng.chance(500) { 2 } else { 0 };
-        KeyTerms { share_with, manage_quorum: quorum, use_quorum: quorum }
+        KeyAcl { share_with, manage_quorum: quorum, use_quorum: quorum }
     }
 
     /// Chooses a key: mostly one that the node has, sometimes a deleted one or one of another node.
@@ -279,5 +279,5 @@ impl World {
 pub(super) fn guarded(view: &View, handle: Handle) -> bool {
     view.objects
         .get(&handle)
-        .is_some_and(|(_, object)| object.terms.use_quorum > 1 || object.terms.manage_quorum > 1)
+        .is_some_and(|(_, object)| object.acl.use_quorum > 1 || object.acl.manage_quorum > 1)
 }

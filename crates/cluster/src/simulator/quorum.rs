@@ -4,8 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use strongroom_crypto::{Input, Key};
 use strongroom_model::{
-    AttributeType, Attributes, Blob, Handle, Hash, KeyTerms, Mechanism, MechanismType, Role, Service,
-    UserName,
+    AttributeType, Attributes, Blob, Handle, Hash, KeyAcl, Mechanism, MechanismType, Role, Service, UserName,
 };
 use strongroom_node::Node;
 use strongroom_node::state::{Record, RecordKey};
@@ -83,7 +82,7 @@ impl World {
     fn sharers(&mut self, client: usize, node: &Arc<Node>, user: &UserName) -> Result<Action, String> {
         let view = View::of(node);
         let mine = |object: &strongroom_node::StoredObject| {
-            let terms = &object.terms;
+            let terms = &object.acl;
             terms.use_quorum > 1 && (object.owner.as_ref() == Some(user) || terms.share_with.contains(user))
         };
         let keys: Vec<_> =
@@ -92,7 +91,7 @@ impl World {
             let others = CRYPTO_USERS.map(named).into_iter().filter(|other| other != user);
             let there: Vec<_> = others.filter(|other| view.user(Role::CryptoUser, other).is_some()).collect();
             let share_with: Vec<_> = self.rng.pick(&there).cloned().into_iter().collect();
-            let terms = KeyTerms { share_with, manage_quorum: 2, use_quorum: 2 };
+            let terms = KeyAcl { share_with, manage_quorum: 2, use_quorum: 2 };
             return self.make_key_under(client, node, true, terms);
         };
         let service = if self.rng.chance(650) { Service::KeyUsage } else { Service::KeyManagement };
@@ -234,7 +233,7 @@ impl World {
         let view = View::of(node);
         let object = token.key.and_then(|key| view.objects.get(&key)).map(|(_, object)| Arc::clone(object));
         let mut signers: Vec<UserName> = match &object {
-            Some(object) => object.owner.iter().chain(&object.terms.share_with).cloned().collect(),
+            Some(object) => object.owner.iter().chain(&object.acl.share_with).cloned().collect(),
             None => OFFICERS.map(named).into(),
         };
         if self.rng.chance(150) {

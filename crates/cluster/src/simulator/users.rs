@@ -271,7 +271,7 @@ impl World {
                 return Err("the last officer was deleted".to_owned());
             }
         }
-        let shared = objects().filter(|(_, object)| object.terms.share_with.contains(user));
+        let shared = objects().filter(|(_, object)| object.acl.share_with.contains(user));
         let shared = shared.map(|(handle, _)| Effect::ObjectChanged(*handle));
         let action = Action::new("delete user", format!("{}: {role} {user}", self.doing));
         Ok(action.must([Effect::UserGone(role, user.clone())]).may([Effect::PolicyChanged]).may(shared))

@@ -30,7 +30,7 @@ use super::{Planted, Tally};
 use crate::records::load::load;
 use crate::records::sealer::RecordSealer;
 use crate::replication::transport::Transport;
-use crate::{Cluster, ClusterError, CreateOptions, Issue};
+use crate::{CertificateSource, Cluster, ClusterError, CreateOptions};
 
 /// The state of a simulation.
 pub(super) struct World {
@@ -101,7 +101,7 @@ fn create_cluster(
         crypto_users: Vec::new(),
         uninitialized: true,
         password_reset: None,
-        certificates: Issue::Nothing,
+        certificates: CertificateSource::Nothing,
     };
     crate::create::create(&*store, &options, root, now, HashCost::Fast)?;
     Ok(load(&store.load()?, &[root])?.sealer)

@@ -12,7 +12,8 @@ use strongroom_store::Fault;
 
 use super::{Fixture, HandClock, TestStore, content, empty, options, user, user_key};
 use crate::{
-    Backup, BackupHeader, BackupRoots, Cluster, ClusterError, Image, ImageWriter, RestoreOptions, SealedImage,
+    Archive, ArchiveWriter, Backup, BackupHeader, BackupRoots, Cluster, ClusterError, RestoreOptions,
+    SealedArchive,
 };
 
 fn roots(maker: u8, service: u8) -> BackupRoots {
@@ -26,12 +27,12 @@ fn named(name: &str) -> RestoreOptions {
 fn written(
     by: &BackupRoots,
     clusters: &[Backup],
-    write: impl FnOnce(ImageWriter<&mut Vec<u8>>) -> std::io::Result<()>,
+    write: impl FnOnce(ArchiveWriter<&mut Vec<u8>>) -> std::io::Result<()>,
 ) -> Vec<u8> {
     let header =
         BackupHeader { id: "backup-one".to_owned(), created: 99, serial: clusters[0].serial().to_owned() };
     let mut image = Vec::new();
-    let mut writer = ImageWriter::new(&mut image, by, header).unwrap();
+    let mut writer = ArchiveWriter::new(&mut image, by, header).unwrap();
     for cluster in clusters {
         writer.add_cluster(cluster).unwrap();
     }
@@ -43,11 +44,11 @@ pub(super) fn back_up(cluster: &Cluster, by: &BackupRoots) -> Vec<u8> {
     written(by, &[cluster.snapshot()], |writer| writer.finish(Installation::default()))
 }
 
-pub(super) fn read(by: &BackupRoots, image: &[u8]) -> Result<Image, ClusterError> {
-    SealedImage::parse(Cursor::new(image.to_vec()))?.open(by)
+pub(super) fn read(by: &BackupRoots, image: &[u8]) -> Result<Archive, ClusterError> {
+    SealedArchive::parse(Cursor::new(image.to_vec()))?.open(by)
 }
 
-fn image_of(cluster: &Cluster) -> Image {
+fn image_of(cluster: &Cluster) -> Archive {
     read(&roots(1, 2), &back_up(cluster, &roots(1, 2))).unwrap()
 }
 
@@ -57,7 +58,11 @@ fn listed(api: &str) -> Installation {
     Installation { apis: vec![records], ..Installation::default() }
 }
 
-fn restore(fixture: &Fixture, image: &mut Image, options: &RestoreOptions) -> Result<Cluster, ClusterError> {
+fn restore(
+    fixture: &Fixture,
+    image: &mut Archive,
+    options: &RestoreOptions,
+) -> Result<Cluster, ClusterError> {
     Cluster::restore(
         Arc::<TestStore>::clone(&fixture.store),
         image,
@@ -203,7 +208,7 @@ fn parts_of_many_chunks_come_back_and_no_chunk_can_move() {
     assert!(chunks.len() > 8);
     let is_authentic = |chunks: &[&[u8]]| {
         let image = Cursor::new([&bytes[..first], &chunks.concat()].concat());
-        SealedImage::parse(image).unwrap().authenticate(&by).is_ok()
+        SealedArchive::parse(image).unwrap().authenticate(&by).is_ok()
     };
     assert!(is_authentic(&chunks));
     for at in 1..chunks.len() {

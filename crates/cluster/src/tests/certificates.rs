@@ -21,7 +21,7 @@ fn roots() -> Arc<HardwareRoots> {
 fn awaiting(fixture: &Fixture) -> Cluster {
     // Later than all that openssl will make.
     fixture.clock.0.store(now() + 3600, Ordering::Relaxed);
-    fixture.create(&CreateOptions { certificates: Issue::Awaiting(roots()), ..empty() }).unwrap()
+    fixture.create(&CreateOptions { certificates: CertificateSource::Awaiting(roots()), ..empty() }).unwrap()
 }
 
 /// A folder with a customer's things, and the cluster's request in it.
@@ -328,10 +328,11 @@ fn modified_certificate_is_refused_without_panic() {
 fn a_cluster_that_certifies_itself_shows_its_certificate_at_once() {
     let fixture = Fixture::new();
     fixture.clock.0.store(now(), Ordering::Relaxed);
-    let authority = crate::Authority::make(crate::AuthorityKind::Customer, now()).unwrap();
+    let authority = crate::Authority::generate(crate::AuthorityKind::Customer, now()).unwrap();
     let authority = crate::Authority::from_bytes(&authority.to_bytes().unwrap()).unwrap();
     let anchor = authority.certificate().clone();
-    let options = CreateOptions { certificates: Issue::SelfIssued(Arc::new(authority)), ..empty() };
+    let options =
+        CreateOptions { certificates: CertificateSource::SelfIssued(Arc::new(authority)), ..empty() };
     let cluster = fixture.create(&options).unwrap();
     let made = parts(&cluster);
     assert!(made.csr.is_none() && made.hsm.is_none());
@@ -398,9 +399,10 @@ fn backups_carry_certificates_and_which_clients_are_accepted() {
 fn the_private_key_lies_nowhere_in_the_clear() {
     let fixture = Fixture::new();
     fixture.clock.0.store(now(), Ordering::Relaxed);
-    let authority = Arc::new(crate::Authority::make(crate::AuthorityKind::Customer, now()).unwrap());
-    let cluster =
-        fixture.create(&CreateOptions { certificates: Issue::SelfIssued(authority), ..empty() }).unwrap();
+    let authority = Arc::new(crate::Authority::generate(crate::AuthorityKind::Customer, now()).unwrap());
+    let cluster = fixture
+        .create(&CreateOptions { certificates: CertificateSource::SelfIssued(authority), ..empty() })
+        .unwrap();
     let key = cluster.tls_identity().unwrap().key;
     // The record as the replicas have it, too.
     let Some((_, record)) = cluster.coordinator.read(|state| state.get(&RecordKey::Identity)) else {

@@ -90,7 +90,7 @@ fn change_conflicts_on_records_it_only_read() {
     }
     let one_user = CommitConstraint::AtMost(Counted::Users, 1);
     for constraint in [one_user.clone(), CommitConstraint::NothingBut(user_key("b"))] {
-        let change = set_user("b", Expect::Absent).demanding(constraint.clone());
+        let change = set_user("b", Expect::Absent).with_constraint(constraint.clone());
         assert!(matches!(commit(change), Err(CommitError::Conflict)), "{constraint:?}");
     }
     assert_eq!(content(&cluster), before);
@@ -99,9 +99,9 @@ fn change_conflicts_on_records_it_only_read() {
         .and(user_key("a"), Expect::Version(revision), None)
         .given(user_key("a"), Expect::Present)
         .given(user_key("c"), Expect::Absent)
-        .demanding(one_user)
-        .demanding(CommitConstraint::NothingBut(user_key("b")))
-        .demanding(CommitConstraint::NothingOf("a".parse().unwrap()));
+        .with_constraint(one_user)
+        .with_constraint(CommitConstraint::NothingBut(user_key("b")))
+        .with_constraint(CommitConstraint::NothingOf("a".parse().unwrap()));
     commit(met).unwrap();
     let left: Vec<_> =
         cluster.coordinator.read(|state| state.keys().filter(|key| *key != RecordKey::Policy).collect());
@@ -117,7 +117,7 @@ fn constraints_cover_changes_of_the_same_commit() {
         let threads: Vec<_> = (0..16)
             .map(|number| {
                 let change = set_user(&format!("u{number}"), Expect::Absent);
-                let change = change.demanding(CommitConstraint::AtMost(Counted::Users, 5));
+                let change = change.with_constraint(CommitConstraint::AtMost(Counted::Users, 5));
                 scope.spawn(|| usize::from(cluster.coordinator.commit(change).is_ok()))
             })
             .collect();

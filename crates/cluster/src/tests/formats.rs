@@ -31,7 +31,10 @@ fn released() -> (Blob, Vec<Snapshot>) {
 
 fn fixture(root: &Blob, snapshot: &Snapshot) -> Fixture {
     Fixture {
-        store: Arc::new(TestStore { memory: MemoryStore::holding(snapshot.clone()), ..TestStore::default() }),
+        store: Arc::new(TestStore {
+            memory: MemoryStore::from_snapshot(snapshot.clone()),
+            ..TestStore::default()
+        }),
         clock: Arc::<HandClock>::default(),
         root: SealingKey::from_bytes(root.clone()).unwrap(),
     }

@@ -27,7 +27,8 @@ fn check_replaced(fixture: &Fixture, old: &Meta) {
 #[test]
 fn new_masking_key_keeps_token_keys_session_keys_and_tls_key() {
     let fixture = Fixture::new();
-    let certificates = Issue::SelfIssued(Arc::new(Authority::make(AuthorityKind::Customer, 0).unwrap()));
+    let certificates =
+        CertificateSource::SelfIssued(Arc::new(Authority::generate(AuthorityKind::Customer, 0).unwrap()));
     let cluster = fixture.create(&CreateOptions { certificates, ..options() }).unwrap();
     let (mut client, _) = Client::app(&cluster, 1);
     let [untouched, renamed, session] = [true, true, false].map(|token| client.create(token, b"key"));
@@ -77,7 +78,7 @@ fn masking_key_replacement_survives_a_fault_at_each_commit() {
     let keys: Vec<_> = (0..20).map(|_| client.create(true, &[b'x'; 30_000])).collect();
     for fault in [Fault::Full, Fault::Lost, Fault::Unacknowledged] {
         for after in 0.. {
-            let memory = MemoryStore::holding(origin.store.load().unwrap());
+            let memory = MemoryStore::from_snapshot(origin.store.load().unwrap());
             let fixture =
                 Fixture { store: Arc::new(TestStore { memory, ..Default::default() }), ..Fixture::new() };
             let cluster = fixture.open().unwrap();

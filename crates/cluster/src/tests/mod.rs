@@ -27,7 +27,7 @@ use strongroom_node::state::{Change, CommitError, Expect, Record, RecordKey, Rep
 use strongroom_store::{MemoryStore, Snapshot, Store, StoreError, Write};
 
 use crate::replication::cluster_handle::NodeClusterHandle;
-use crate::{Cluster, ClusterError, CreateOptions, Issue};
+use crate::{CertificateSource, Cluster, ClusterError, CreateOptions};
 
 /// A store in memory that counts, dawdles, panics, and lies about what it holds.
 #[derive(Default)]
@@ -137,7 +137,7 @@ fn options() -> CreateOptions {
         crypto_users: vec![("app".parse().unwrap(), Blob::from(*b"app-password"))],
         uninitialized: false,
         password_reset: None,
-        certificates: Issue::Nothing,
+        certificates: CertificateSource::Nothing,
     }
 }
 

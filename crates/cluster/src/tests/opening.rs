@@ -188,5 +188,5 @@ fn a_cluster_starts_only_as_often_as_handles_last() {
         .unwrap();
     drop(cluster);
     fixture.open().unwrap();
-    assert!(matches!(refusal(&fixture), ClusterError::WornOut { .. }));
+    assert!(matches!(refusal(&fixture), ClusterError::StartsExhausted { .. }));
 }

@@ -39,7 +39,7 @@ impl Machines {
             daemon: DaemonId([machine; 16]),
             machine: format!("host{machine}"),
             place: vec![machine],
-            memo: Box::new(MemoryMarker::default()),
+            marker: Box::new(MemoryMarker::default()),
         };
         Arc::new(EtcdStore::open(parts).unwrap())
     }
@@ -162,9 +162,9 @@ fn clients_learn_the_nodes_of_all_machines() {
     assert!(refused.contains("runs on host2"), "{refused}");
     one.remove_node(NodeId(2)).unwrap();
     assert!(!two.coordinator.link(NodeId(2)).unwrap().is_connected());
-    assert_eq!((two.forget_removed(), two.nodes().len()), (vec![NodeId(2)], 0));
+    assert_eq!((two.drop_removed_nodes(), two.nodes().len()), (vec![NodeId(2)], 0));
     two.remove_node(ONE).unwrap();
-    assert_eq!(one.forget_removed(), [ONE]);
+    assert_eq!(one.drop_removed_nodes(), [ONE]);
     assert!(matches!(two.remove_node(ZERO), Err(ClusterError::Rejected(_))));
 }
 
@@ -247,7 +247,7 @@ fn interrupted_move_resumes_after_root_key_rotation() {
     let (machines, fixture) = (Machines::default(), super::Fixture::new());
     let (one, new) = (fixture.create(&empty()).unwrap(), SealingKey::generate());
     let roots = [&new, &Machines::root()];
-    one.move_to(machines.store(1), &roots, || Err("killed".to_owned())).unwrap_err();
+    one.move_to(machines.store(1), &roots, || Err(std::io::Error::other("killed"))).unwrap_err();
     one.reseal(&new).unwrap();
     let other = super::Fixture::new().create(&empty()).unwrap();
     assert!(matches!(other.move_to(machines.store(2), &roots, || Ok(())), Err(ClusterError::Exists)));
@@ -266,7 +266,7 @@ fn a_cluster_moves_to_etcd_and_back_while_its_nodes_answer() {
     let fresh = handle.fresh_handle().unwrap();
 
     // A move that ended early leaves no cluster there, and can be repeated.
-    let interrupted = one.move_to(machines.store(1), &[], || Err("killed".to_owned()));
+    let interrupted = one.move_to(machines.store(1), &[], || Err(std::io::Error::other("killed")));
     assert!(interrupted.unwrap_err().to_string().contains("killed"));
     let opened =
         Cluster::open(machines.store(2), &Machines::root(), Arc::<HandClock>::default(), HashCost::Fast);

@@ -30,7 +30,7 @@ pub enum Encoded {
 impl Encoded {
     /// Detects the kind of an encoding. Keys in the older formats of PKCS#1 and SEC 1 (RFC 5915), which
     /// OpenSSL still writes, are converted to PKCS#8 or SubjectPublicKeyInfo.
-    pub fn of(der: &[u8]) -> Self {
+    pub fn detect(der: &[u8]) -> Self {
         Self::decode(der).unwrap_or(Self::Other)
     }
 
@@ -103,12 +103,12 @@ mod tests {
         let template = Attributes::new().with(AttributeType::MODULUS_BITS, 2048);
         let rsa = generate_pair(&Mechanism::plain(MechanismType::RSA_PKCS_KEY_PAIR_GEN), &template).unwrap();
         let info = to_pkcs8(&rsa.key).unwrap();
-        assert_eq!(Encoded::of(&info), Encoded::PrivateKey(info.clone()));
-        assert_eq!(Encoded::of(&inner(&info)), Encoded::PrivateKey(info.clone()));
+        assert_eq!(Encoded::detect(&info), Encoded::PrivateKey(info.clone()));
+        assert_eq!(Encoded::detect(&inner(&info)), Encoded::PrivateKey(info.clone()));
 
         let public = rsa.public_key.public_key_info().unwrap();
         let bits = SubjectPublicKeyInfoRef::from_der(&public).unwrap().subject_public_key;
-        assert_eq!(Encoded::of(bits.raw_bytes()), Encoded::PublicKey(Blob::from(&public[..])));
+        assert_eq!(Encoded::detect(bits.raw_bytes()), Encoded::PublicKey(Blob::from(&public[..])));
         assert_eq!(from_public_key_info(&public).unwrap().0, KeyType::Rsa);
     }
 
@@ -118,12 +118,12 @@ mod tests {
         let template = Attributes::new().with(AttributeType::EC_PARAMS, &P256[..]);
         let pair = generate_pair(&Mechanism::plain(MechanismType::EC_KEY_PAIR_GEN), &template).unwrap();
         let key = inner(&to_pkcs8(&pair.key).unwrap());
-        assert_eq!(Encoded::of(&key), Encoded::Other);
+        assert_eq!(Encoded::detect(&key), Encoded::Other);
         // OpenSSL puts the curve between the value and the public point.
         let (start, point) = key[2..].split_at(3 + 34);
         let content = [start, &[0xa0, 10], &P256, point].concat();
         let whole = [&[0x30, u8::try_from(content.len()).unwrap()][..], &content].concat();
-        let Encoded::PrivateKey(info) = Encoded::of(&whole) else { panic!("no private key") };
+        let Encoded::PrivateKey(info) = Encoded::detect(&whole) else { panic!("no private key") };
         let (key_type, attributes) = from_pkcs8(&info).unwrap();
         assert_eq!((key_type, attributes.bytes(AttributeType::EC_PARAMS)), (KeyType::Ec, Some(&P256[..])));
     }
@@ -142,8 +142,8 @@ mod tests {
             (&[&oid, &[0xa0, 0]], Encoded::Pkcs7),
             (&[&oid], Encoded::Other),
         ] {
-            assert_eq!(Encoded::of(&sequence(parts)), expected);
+            assert_eq!(Encoded::detect(&sequence(parts)), expected);
         }
-        assert_eq!(Encoded::of(b"text"), Encoded::Other);
+        assert_eq!(Encoded::detect(b"text"), Encoded::Other);
     }
 }

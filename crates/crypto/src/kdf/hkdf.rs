@@ -4,11 +4,16 @@ use strongroom_model::{Blob, Hash, Hkdf, Result, Salt};
 
 use super::{check_fixed_len, check_len, missing_len, other_key};
 use crate::mac::hmac_into;
-use crate::operations::family::{Wanted, wrong_params};
+use crate::operations::family::{DerivationRequest, wrong_params};
 
 /// Runs the extract step, the expand step or both, as the parameters select. Without the expand step, the
 /// result has the length of the hash. With it, the result has at most `max_len` bytes.
-pub(super) fn derive(base: &[u8], params: &Hkdf, request: &Wanted<'_>, max_len: usize) -> Result<Blob> {
+pub(super) fn derive(
+    base: &[u8],
+    params: &Hkdf,
+    request: &DerivationRequest<'_>,
+    max_len: usize,
+) -> Result<Blob> {
     let hash = params.hash;
     let prk = if params.extract { Some(extract(base, params, request)?) } else { None };
 
@@ -23,7 +28,7 @@ pub(super) fn derive(base: &[u8], params: &Hkdf, request: &Wanted<'_>, max_len: 
 }
 
 /// Computes HKDF-Extract, and returns the pseudorandom key. The default salt is zeros of the hash's length.
-fn extract(base: &[u8], params: &Hkdf, request: &Wanted<'_>) -> Result<Blob> {
+fn extract(base: &[u8], params: &Hkdf, request: &DerivationRequest<'_>) -> Result<Blob> {
     let zeros = vec![0; params.hash.len()];
     let salt = match &params.salt {
         Salt::None => &zeros,

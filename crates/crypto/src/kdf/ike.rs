@@ -4,14 +4,14 @@ use strongroom_model::{Algorithm, Blob, Error, Ike, MechanismSpec, Prf, Result, 
 
 use super::simple::check_base_key_bytes;
 use super::{check_fixed_len, check_len, missing_len, other_key, prf, truncate_to};
-use crate::operations::family::{Wanted, wrong_params};
+use crate::operations::family::{DerivationRequest, wrong_params};
 use crate::symmetric::secret::SecretKey;
 
 pub(super) fn derive(
     spec: &MechanismSpec,
     base: &SecretKey,
     params: &Ike,
-    request: &Wanted<'_>,
+    request: &DerivationRequest<'_>,
 ) -> Result<Blob> {
     match (spec.algorithm, params) {
         (Algorithm::Ike2PrfPlus, Ike::PrfPlus { prf, seed_key, seed }) => {
@@ -48,7 +48,7 @@ fn ike_prf(
     nonces_are_key: bool,
     is_rekey: bool,
     nonces: &[u8],
-    request: &Wanted<'_>,
+    request: &DerivationRequest<'_>,
 ) -> Result<Blob> {
     if nonces_are_key && is_rekey {
         return Err(Error::new(
@@ -76,7 +76,7 @@ fn ike1_extended(
     base: &SecretKey,
     has_gxy: bool,
     extra: &[u8],
-    request: &Wanted<'_>,
+    request: &DerivationRequest<'_>,
 ) -> Result<Blob> {
     prf::check_key(prf, base)?;
     let len = check_output_len(prf, request.len)?;

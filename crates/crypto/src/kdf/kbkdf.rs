@@ -4,7 +4,7 @@
 use strongroom_model::{Algorithm, Blob, Error, Kbkdf, KbkdfField, NumberFormat, Result, ReturnCode, limits};
 
 use super::{check_len, missing_len, other_key, prf};
-use crate::operations::family::{Derived, Wanted};
+use crate::operations::family::{DerivationRequest, Derived};
 use crate::symmetric::secret::SecretKey;
 
 /// Derives the requested key and any additional keys. Each key starts at a new block of the PRF's output, so
@@ -13,14 +13,14 @@ pub(super) fn derive(
     mode: Algorithm,
     base: &SecretKey,
     params: &Kbkdf,
-    request: &Wanted<'_>,
+    request: &DerivationRequest<'_>,
 ) -> Result<Derived> {
     check_fields(mode, params)?;
     prf::check_key(params.prf, base)?;
 
     let first_len = request.len.ok_or_else(missing_len)?;
     let key_lens = std::iter::once(first_len)
-        .chain(request.further.iter().copied())
+        .chain(request.additional_key_lens.iter().copied())
         .map(|len| check_len(len, limits::MAX_SECRET))
         .collect::<Result<Vec<_>>>()?;
     let block_len = params.prf.len();
@@ -36,7 +36,7 @@ pub(super) fn derive(
         keys.push(Blob::from(&key_blocks[..len]));
         remaining = rest;
     }
-    Ok(Derived { keys, written: Blob::new() })
+    Ok(Derived { keys, output: Blob::new() })
 }
 
 /// Checks that the PRF's input has the fields that the mode requires, and that their widths are supported.
@@ -93,7 +93,12 @@ enum Part<'a> {
 
 impl<'a> PrfInput<'a> {
     /// Resolves the fields for an output of `blocks` blocks, which holds keys of `key_lens` bytes.
-    fn new(params: &'a Kbkdf, request: &Wanted<'a>, key_lens: &[usize], blocks: usize) -> Result<Self> {
+    fn new(
+        params: &'a Kbkdf,
+        request: &DerivationRequest<'a>,
+        key_lens: &[usize],
+        blocks: usize,
+    ) -> Result<Self> {
         let mut parts = Vec::with_capacity(params.fields.len());
         let mut key_index = 0;
 

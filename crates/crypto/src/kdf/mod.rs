@@ -16,7 +16,7 @@ pub use agreement::x963;
 pub(crate) use agreement::{from_shared_secret, truncate_shared_secret};
 
 use crate::operations::family::{
-    AlgorithmFamily, Derived, KeyGeneration, Operation, Wanted, check_no_params, wrong_params,
+    AlgorithmFamily, DerivationRequest, Derived, KeyGeneration, Operation, check_no_params, wrong_params,
 };
 use crate::operations::one_shot::Input;
 use crate::operations::stream::{self, Multipart, StreamKind};
@@ -28,7 +28,7 @@ use crate::{Key, mac, random};
 pub(crate) struct Kdf;
 
 impl AlgorithmFamily for Kdf {
-    fn derive_all(&self, op: &Operation<'_>, request: &Wanted<'_>) -> Result<Derived> {
+    fn derive_all(&self, op: &Operation<'_>, request: &DerivationRequest<'_>) -> Result<Derived> {
         let base = base_key(op)?;
         let value = &base.value;
 
@@ -112,8 +112,8 @@ fn base_key<'a>(op: &Operation<'a>) -> Result<&'a SecretKey> {
 
 /// Returns the value of a key that the mechanism's parameters refer to. `index` counts only those keys, not
 /// the base key.
-fn other_key<'a>(request: &Wanted<'a>, index: usize) -> Result<&'a [u8]> {
-    match request.others.get(index).map(|key| &**key) {
+fn other_key<'a>(request: &DerivationRequest<'a>, index: usize) -> Result<&'a [u8]> {
+    match request.other_keys.get(index).map(|key| &**key) {
         Some(Key::Secret(key)) => Ok(&key.value),
         Some(key) => Err(Error::new(
             ReturnCode::KEY_TYPE_INCONSISTENT,

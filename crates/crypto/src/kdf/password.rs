@@ -41,7 +41,7 @@ pub(super) fn pkcs12(
         Purpose::Key => pkcs12_kdf(params, Purpose::Iv, DES_BLOCK),
         _ => Blob::new(),
     };
-    Ok(Derived { keys: vec![pkcs12_kdf(params, purpose, key_len)], written: iv })
+    Ok(Derived { keys: vec![pkcs12_kdf(params, purpose, key_len)], output: iv })
 }
 
 /// Limits the work of deriving `len` bytes. Each output block takes the full number of iterations, so the

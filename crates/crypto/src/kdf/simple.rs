@@ -8,10 +8,10 @@ use strongroom_model::{
 use super::{check_len, missing_len, other_key, truncate_to};
 use crate::digest::digest_into;
 use crate::ffi::shake::Shake;
-use crate::operations::family::{Operation, Wanted, bad_params, wrong_params};
+use crate::operations::family::{DerivationRequest, Operation, bad_params, wrong_params};
 
 /// Implements `CKM_CONCATENATE_BASE_AND_KEY`.
-pub(super) fn base_and_key(base: &[u8], request: &Wanted<'_>) -> Result<Blob> {
+pub(super) fn base_and_key(base: &[u8], request: &DerivationRequest<'_>) -> Result<Blob> {
     let second_key = other_key(request, 0)?;
     let key = base_and_data(base, second_key, request)?;
 
@@ -24,21 +24,21 @@ pub(super) fn base_and_key(base: &[u8], request: &Wanted<'_>) -> Result<Blob> {
 }
 
 /// Implements `CKM_CONCATENATE_BASE_AND_DATA`.
-pub(super) fn base_and_data(base: &[u8], data: &[u8], request: &Wanted<'_>) -> Result<Blob> {
+pub(super) fn base_and_data(base: &[u8], data: &[u8], request: &DerivationRequest<'_>) -> Result<Blob> {
     let key = concat(base, data, request.len)?;
     check_base_key_bytes(request, key.len().min(base.len()), base.len())?;
     Ok(key)
 }
 
 /// Implements `CKM_CONCATENATE_DATA_AND_BASE`.
-pub(super) fn data_and_base(base: &[u8], data: &[u8], request: &Wanted<'_>) -> Result<Blob> {
+pub(super) fn data_and_base(base: &[u8], data: &[u8], request: &DerivationRequest<'_>) -> Result<Blob> {
     let key = concat(data, base, request.len)?;
     check_base_key_bytes(request, key.len().saturating_sub(data.len()), base.len())?;
     Ok(key)
 }
 
 /// Implements `CKM_XOR_BASE_AND_DATA`. The result is at most as long as the shorter input.
-pub(super) fn xor(base: &[u8], data: &[u8], request: &Wanted<'_>) -> Result<Blob> {
+pub(super) fn xor(base: &[u8], data: &[u8], request: &DerivationRequest<'_>) -> Result<Blob> {
     let mut key = Blob::from(&base[..base.len().min(data.len())]);
     for (byte, mask) in key.iter_mut().zip(data) {
         *byte ^= mask;
@@ -51,7 +51,7 @@ pub(super) fn xor(base: &[u8], data: &[u8], request: &Wanted<'_>) -> Result<Blob
 
 /// Implements `CKM_EXTRACT_KEY_FROM_KEY`. Bit 0 is the most significant bit of the first byte, and the
 /// extraction wraps around at the end of the base key.
-pub(super) fn extract(base: &[u8], first_bit: u64, request: &Wanted<'_>) -> Result<Blob> {
+pub(super) fn extract(base: &[u8], first_bit: u64, request: &DerivationRequest<'_>) -> Result<Blob> {
     let bits = 8 * base.len() as u64;
     if first_bit >= bits {
         return Err(bad_params(format!("the key has {bits} bits, so that none can begin at {first_bit}")));
@@ -138,7 +138,7 @@ pub(super) fn shake(spec: &MechanismSpec, base: &[u8], len: Option<usize>) -> Re
 }
 
 /// Applies [`check_kept_bytes`] to the base key, unless the base key's value can be read anyway.
-pub(super) fn check_base_key_bytes(request: &Wanted<'_>, kept: usize, total: usize) -> Result<()> {
+pub(super) fn check_base_key_bytes(request: &DerivationRequest<'_>, kept: usize, total: usize) -> Result<()> {
     if request.protects(0) { check_kept_bytes(kept, total) } else { Ok(()) }
 }
 

@@ -16,7 +16,11 @@ fn secret(value: &[u8]) -> Key {
 }
 
 fn derived(kind: MechanismType, params: Params, base: &[u8], len: Option<usize>) -> Result<Derived> {
-    derive_all(&secret(base), &Mechanism { kind, params }, &Wanted { len, ..Wanted::default() })
+    derive_all(
+        &secret(base),
+        &Mechanism { kind, params },
+        &DerivationRequest { len, ..DerivationRequest::default() },
+    )
 }
 
 fn key(kind: MechanismType, params: Params, base: &[u8], len: usize) -> String {
@@ -129,7 +133,7 @@ fn pkcs12_answers_as_others_do() {
     ] {
         let params = Params::PasswordBased(params.clone());
         let made = generate_key(&Mechanism { kind: MechanismType(name), params }, None).unwrap();
-        assert_eq!((hex(&made.keys[0]), hex(&made.written)), (expected.into(), "79993dfe048d3b76".into()));
+        assert_eq!((hex(&made.keys[0]), hex(&made.output)), (expected.into(), "79993dfe048d3b76".into()));
     }
     let params = PasswordBased {
         password: unhex("0071007500650065").into(),
@@ -141,7 +145,7 @@ fn pkcs12_answers_as_others_do() {
         Mechanism { kind: MechanismType::PBA_SHA1_WITH_SHA1_HMAC, params: Params::PasswordBased(params) };
     let made = generate_key(&mechanism, Some(20)).unwrap();
     assert_eq!(hex(&made.keys[0]), "08c5f6177d595530e29ea85cf0eafaa62bbea609");
-    assert!(made.written.is_empty());
+    assert!(made.output.is_empty());
     assert_eq!(code(generate_key(&mechanism, Some(16))), ReturnCode::KEY_SIZE_RANGE);
 }
 
@@ -174,8 +178,16 @@ fn further_keys_have_blocks_of_their_own() {
     let params = kbkdf(Prf::Hmac(Hash::Sha256), vec![KbkdfField::Counter(big(32))]);
     let mechanism = Mechanism { kind: MechanismType::SP800_108_COUNTER_KDF, params };
     let all = |len, further: &[usize]| {
-        derive_all(&secret(b"key"), &mechanism, &Wanted { len: Some(len), further, ..Wanted::default() })
-            .unwrap()
+        derive_all(
+            &secret(b"key"),
+            &mechanism,
+            &DerivationRequest {
+                len: Some(len),
+                additional_key_lens: further,
+                ..DerivationRequest::default()
+            },
+        )
+        .unwrap()
     };
     // PKCS#11 3.2 section 6.42's own example: 48 bytes take one and a half blocks, and 16 the next.
     let [first, second] = <[Blob; 2]>::try_from(all(48, &[16]).keys).unwrap();
@@ -247,10 +259,10 @@ fn tls_key_block_is_ordered_and_reveals_ivs_only_if_allowed() {
     let master = [7; 48];
     let all = derived(MechanismType::TLS12_KEY_AND_MAC_DERIVE, params(4), &master, None).unwrap();
     assert_eq!(all.keys.iter().map(|key| key.len()).collect::<Vec<_>>(), [20, 20, 16, 16]);
-    assert_eq!(all.written.len(), 8);
+    assert_eq!(all.output.len(), 8);
     let safe = derived(MechanismType::TLS12_KEY_SAFE_DERIVE, params(4), &master, None).unwrap();
     assert_eq!(safe.keys, all.keys);
-    assert!(safe.written.is_empty());
+    assert!(safe.output.is_empty());
     // A key that allows only the safe mechanism can't be used with another.
     assert_eq!(
         code(derived(MechanismType::TLS_KEY_AND_MAC_DERIVE, params(4), &master, None)),
@@ -298,7 +310,7 @@ fn keys_are_joined_and_cut_as_the_standard_says() {
     let bits = key(MechanismType::EXTRACT_KEY_FROM_KEY, Params::Position(21), &base, 16);
     assert_eq!(bits[..4], *"9526");
     let other = [Arc::new(secret(b"other"))];
-    let wanted = Wanted { others: &other, ..Wanted::default() };
+    let wanted = DerivationRequest { other_keys: &other, ..DerivationRequest::default() };
     let mechanism = Mechanism {
         kind: MechanismType::CONCATENATE_BASE_AND_KEY,
         params: Params::Key(strongroom_model::Handle(1)),
@@ -312,7 +324,11 @@ fn a_readable_key_is_cut_as_short_as_wanted() {
     let mechanism = Mechanism { kind: MechanismType::EXTRACT_KEY_FROM_KEY, params: Params::Position(21) };
     let base = secret(&unhex("329f84a9"));
     let piece = |readable: &[bool]| {
-        derive_all(&base, &mechanism, &Wanted { len: Some(2), readable, ..Wanted::default() })
+        derive_all(
+            &base,
+            &mechanism,
+            &DerivationRequest { len: Some(2), readable, ..DerivationRequest::default() },
+        )
     };
     assert_eq!(piece(&[true]).unwrap().keys[0].as_slice(), unhex("9526"));
     assert_eq!(code(piece(&[])), ReturnCode::KEY_SIZE_RANGE);
@@ -357,7 +373,8 @@ fn no_byte_of_a_key_is_joined_to_a_known_one() {
         params: Params::Key(strongroom_model::Handle(1)),
     };
     for (len, expected) in [(15, ReturnCode::OK), (16, ReturnCode::KEY_SIZE_RANGE), (29, ReturnCode::OK)] {
-        let wanted = Wanted { len: Some(len), others: &victim, ..Wanted::default() };
+        let wanted =
+            DerivationRequest { len: Some(len), other_keys: &victim, ..DerivationRequest::default() };
         let found = derive_all(&secret(&[0; 15]), &mechanism, &wanted)
             .map_or_else(|error| error.code, |_| ReturnCode::OK);
         assert_eq!(found, expected, "{len}");
@@ -370,7 +387,7 @@ fn master_secret_without_version_returns_none() {
         let base = [&first[..], &[9; 46]].concat();
         let randoms = Randoms { client: Blob::from([1; 32]), server: Blob::from([2; 32]) };
         let params = Params::Tls(Tls::Master { hash: Some(Hash::Sha256), randoms });
-        derived(MechanismType::TLS12_MASTER_KEY_DERIVE, params, &base, None).unwrap().written
+        derived(MechanismType::TLS12_MASTER_KEY_DERIVE, params, &base, None).unwrap().output
     };
     assert_eq!(*tls([3, 3]), [3, 3]);
     assert_eq!(*tls([0x41, 0x42]), [0, 0]);

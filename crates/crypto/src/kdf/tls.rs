@@ -10,7 +10,7 @@ use strongroom_model::{
 use super::{check_len, missing_len};
 use crate::digest::digest_into;
 use crate::ffi::derive as ffi;
-use crate::operations::family::{Derived, KeyGeneration, Wanted, bad_params, wrong_params};
+use crate::operations::family::{DerivationRequest, Derived, KeyGeneration, bad_params, wrong_params};
 use crate::random;
 
 /// The length of every master secret, and of a premaster secret for RSA key exchange, in bytes.
@@ -24,7 +24,7 @@ pub(super) fn derive(
     spec: &MechanismSpec,
     base: &[u8],
     params: &Tls,
-    request: &Wanted<'_>,
+    request: &DerivationRequest<'_>,
 ) -> Result<Derived> {
     use Algorithm as A;
 
@@ -58,7 +58,7 @@ pub(super) fn derive(
         (A::TlsPrf, Tls::Prf { label, seed, len }) => {
             let mut output = Blob::zeroed(check_len(*len as usize, limits::MAX_SECRET)?);
             prf(None, base, label, seed, &mut output)?;
-            Ok(Derived { keys: Vec::new(), written: output })
+            Ok(Derived { keys: Vec::new(), output })
         }
         (A::TlsKdf, Tls::Exporter { hash, label, randoms, context }) => {
             let mut key = Blob::zeroed(check_len(request.len.ok_or_else(missing_len)?, limits::MAX_SECRET)?);
@@ -149,7 +149,7 @@ fn check_hash(spec: &MechanismSpec, hash: Option<Hash>) -> Result<()> {
 fn master_secret(
     spec: &MechanismSpec,
     premaster: &[u8],
-    request: &Wanted<'_>,
+    request: &DerivationRequest<'_>,
     fill: impl FnOnce(&mut [u8]) -> Result<()>,
 ) -> Result<Derived> {
     let is_dh = matches!(
@@ -170,7 +170,7 @@ fn master_secret(
         let message = format!("a master secret has {SECRET_LEN} bytes, not {len}");
         return Err(Error::new(ReturnCode::KEY_SIZE_RANGE, message));
     }
-    Ok(Derived { keys: vec![key], written: version })
+    Ok(Derived { keys: vec![key], output: version })
 }
 
 /// Returns the protocol version at the start of a premaster secret for RSA key exchange.
@@ -220,7 +220,7 @@ fn connection_keys(
         keys.push(Blob::from(key));
         remaining = rest;
     }
-    Ok(Derived { keys, written: Blob::from(remaining) })
+    Ok(Derived { keys, output: Blob::from(remaining) })
 }
 
 /// Builds the PRF's seed for a keying material exporter (RFC 5705): both random values, followed by the

@@ -99,7 +99,7 @@ pub(crate) trait AlgorithmFamily: Sync {
     }
 
     /// Derives all outputs of a mechanism. By default, the only output is the secret of [`Self::derive`].
-    fn derive_all(&self, op: &Operation<'_>, request: &Wanted<'_>) -> Result<Derived> {
+    fn derive_all(&self, op: &Operation<'_>, request: &DerivationRequest<'_>) -> Result<Derived> {
         self.derive(op, request.len).map(Derived::from_key)
     }
 
@@ -169,21 +169,22 @@ pub struct Encapsulated {
 
 /// The inputs of a key derivation, apart from the base key and the mechanism.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Wanted<'a> {
+pub struct DerivationRequest<'a> {
     /// The length of the new key in bytes, or `None` for the mechanism's full output length.
     pub len: Option<usize>,
     /// The keys that the mechanism's parameters refer to, in the order of [`Params::keys`].
-    pub others: &'a [Arc<Key>],
+    pub other_keys: &'a [Arc<Key>],
     /// The lengths in bytes of the additional keys that a derivation of NIST SP 800-108 creates.
-    pub further: &'a [usize],
-    /// Whether the value of each input key can be read anyway: first the base key, then the keys in `others`.
+    pub additional_key_lens: &'a [usize],
+    /// Whether the value of each input key can be read anyway: first the base key, then the keys in
+    /// `other_keys`.
     ///
     /// A key whose entry is `false` or missing is protected: no derived key may contain so few of its bytes
     /// that an attacker could guess the key piece by piece (docs/reference/attacks.md, A13).
     pub readable: &'a [bool],
 }
 
-impl Wanted<'_> {
+impl DerivationRequest<'_> {
     /// Returns whether an input key must be protected from piecewise guessing. Index 0 is the base key.
     pub(crate) fn protects(&self, index: usize) -> bool {
         self.readable.get(index) != Some(&true)
@@ -197,13 +198,13 @@ pub struct Derived {
     /// key.
     pub keys: Vec<Blob>,
     /// The data to return to the application: a protocol version, initialization vectors, or a PRF's output.
-    pub written: Blob,
+    pub output: Blob,
 }
 
 impl Derived {
     /// Returns the result of a mechanism whose only output is one key.
     pub(crate) fn from_key(key: Blob) -> Self {
-        Self { keys: vec![key], written: Blob::new() }
+        Self { keys: vec![key], output: Blob::new() }
     }
 }
 

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use strongroom_model::{Blob, Error, Hash, Mechanism, Purposes, Result, ReturnCode};
 
-use crate::operations::family::{Derived, Encapsulated, Operation, Wanted};
+use crate::operations::family::{DerivationRequest, Derived, Encapsulated, Operation};
 use crate::{Key, digest};
 
 /// The data to sign or verify.
@@ -149,7 +149,7 @@ pub fn derive(key: &Key, mechanism: &Mechanism, len: Option<usize>) -> Result<Bl
 /// # Errors
 /// The errors of [`derive()`]. `KEY_SIZE_RANGE` also means that the new key would contain so few bytes of an
 /// input key that an attacker could guess them (docs/reference/attacks.md, A13).
-pub fn derive_all(key: &Key, mechanism: &Mechanism, request: &Wanted<'_>) -> Result<Derived> {
+pub fn derive_all(key: &Key, mechanism: &Mechanism, request: &DerivationRequest<'_>) -> Result<Derived> {
     let op = Operation::new(key, mechanism, Purposes::DERIVE)?;
     op.family.derive_all(&op, request)
 }

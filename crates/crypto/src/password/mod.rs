@@ -65,7 +65,7 @@ fn total_work(params: &Params) -> u64 {
 
 /// Strips a leading byte-order mark and trailing line endings from a password. Files and secret stores add
 /// those characters, and a user can't type them.
-pub fn typed(password: &[u8]) -> &[u8] {
+pub fn normalize(password: &[u8]) -> &[u8] {
     let mut stripped = password.strip_prefix("\u{feff}".as_bytes()).unwrap_or(password);
     while let [rest @ .., b'\r' | b'\n'] = stripped {
         stripped = rest;
@@ -73,14 +73,14 @@ pub fn typed(password: &[u8]) -> &[u8] {
     stripped
 }
 
-/// Hashes a password with a new salt, after applying [`typed`]. Returns a PHC string with everything that
+/// Hashes a password with a new salt, after applying [`normalize`]. Returns a PHC string with everything that
 /// [`verify`] needs.
 ///
 /// # Errors
 ///
 /// `DEVICE_MEMORY` if there isn't enough memory.
 pub fn hash(password: &[u8], cost: HashCost) -> Result<String> {
-    hash_exactly(typed(password), cost)
+    hash_exactly(normalize(password), cost)
 }
 
 /// Returns a stronger hash to replace `phc`, or `None` unless `phc` is cheaper than `cost` and matches the
@@ -97,7 +97,7 @@ pub fn rehash(password: &[u8], phc: &str, cost: HashCost) -> Result<Option<Strin
         return Ok(None);
     }
 
-    let matching_form = [password, typed(password)].into_iter().find(|password| matches(password, phc));
+    let matching_form = [password, normalize(password)].into_iter().find(|password| matches(password, phc));
     matching_form.map(|password| hash_exactly(password, cost)).transpose()
 }
 
@@ -117,7 +117,7 @@ fn hash_exactly(password: &[u8], cost: HashCost) -> Result<String> {
     Ok(hash.to_string())
 }
 
-/// Returns whether a password matches the hash `phc`, either unchanged or after applying [`typed`]. No
+/// Returns whether a password matches the hash `phc`, either unchanged or after applying [`normalize`]. No
 /// password matches a malformed hash, or a hash with excessive costs.
 ///
 /// Both forms are accepted because hashes from version 0.1.0 cover the byte-order mark and the line endings,
@@ -132,7 +132,7 @@ pub fn verify(password: &[u8], phc: &str, cost: HashCost) -> bool {
     }
 
     // `|` doesn't short-circuit, so a match of the first form doesn't shorten the time.
-    let stripped = typed(password);
+    let stripped = normalize(password);
     matches(password, phc) | (stripped.len() < password.len() && matches(stripped, phc))
 }
 

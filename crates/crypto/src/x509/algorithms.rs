@@ -60,7 +60,7 @@ static ALGORITHMS: [SignatureAlgorithm; 15] = {
 impl SignatureAlgorithm {
     /// Returns the algorithm that combines a scheme with a hash, or `None` if that combination isn't
     /// supported.
-    pub fn of(scheme: SignatureScheme, hash: Hash) -> Option<&'static Self> {
+    pub fn find(scheme: SignatureScheme, hash: Hash) -> Option<&'static Self> {
         ALGORITHMS.iter().find(|algorithm| algorithm.scheme == scheme && algorithm.hash == hash)
     }
 

@@ -52,7 +52,7 @@ pub enum Usage {
 
 /// The content of a new certificate.
 #[derive(Clone, Debug)]
-pub struct CertificateOrder<'a> {
+pub struct CertificateTemplate<'a> {
     /// The subject's distinguished name in the string format of RFC 4514, which lists the last component
     /// first.
     pub subject: &'a str,
@@ -80,7 +80,7 @@ impl Issuer<'_> {
     ///
     /// # Errors
     /// `ARGUMENTS_BAD` if the subject is invalid, and `FUNCTION_FAILED` if encoding or signing fails.
-    pub fn issue(&self, template: &CertificateOrder<'_>) -> Result<Certificate> {
+    pub fn issue(&self, template: &CertificateTemplate<'_>) -> Result<Certificate> {
         let subject = parse_name(template.subject)?;
         let issuer = match self.certificate {
             Some(certificate) => certificate.parsed().tbs_certificate().subject().clone(),

@@ -16,7 +16,7 @@ mod tests;
 pub use algorithms::{SignatureAlgorithm, SignatureScheme};
 pub use authority::{AuthorityError, check_authority};
 pub use certificate::{Certificate, MAX_CERTIFICATE};
-pub use issue::{CertificateOrder, Issuer, Usage, normalized_name, request};
+pub use issue::{CertificateTemplate, Issuer, Usage, normalized_name, request};
 pub use name_constraints::PermittedNames;
 pub use pem::{PemKind, all_from_pem, from_pem, is_blank, to_pem};
 pub use signature::{ecdsa_der, ecdsa_numbers, is_valid_signature};

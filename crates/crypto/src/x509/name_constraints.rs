@@ -26,7 +26,7 @@ pub struct PermittedNames {
 
 impl PermittedNames {
     /// Returns whether a certificate's NameConstraints extension permits exactly these names.
-    pub fn are_those_of(&self, certificate: &Certificate) -> bool {
+    pub fn matches(&self, certificate: &Certificate) -> bool {
         let Some(extensions) = certificate.parsed().tbs_certificate().extensions() else { return false };
         self.extension().is_ok_and(|expected| extensions.contains(&expected))
     }

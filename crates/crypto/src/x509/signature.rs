@@ -35,7 +35,7 @@ pub(super) fn signing_algorithm(key: &Key) -> Result<(AlgorithmIdentifierOwned, 
         }
     };
 
-    let algorithm = SignatureAlgorithm::of(scheme, Hash::Sha256).expect("each scheme has SHA-256");
+    let algorithm = SignatureAlgorithm::find(scheme, Hash::Sha256).expect("each scheme has SHA-256");
     Ok((AlgorithmIdentifierOwned { oid: algorithm.oid, parameters }, Mechanism::plain(algorithm.mechanism)))
 }
 
@@ -148,7 +148,7 @@ fn pss_mechanism(parameters: &[u8]) -> Option<Mechanism> {
         let encoded = format!("a00f{identifier}a11c301a06092a864886f70d010108{identifier}a2030201{salt:02x}");
 
         if hex(parameters) == encoded {
-            let kind = SignatureAlgorithm::of(SignatureScheme::Pss, hash)?.mechanism;
+            let kind = SignatureAlgorithm::find(SignatureScheme::Pss, hash)?.mechanism;
             return Some(Mechanism { kind, params: Params::Pss { hash, mgf: hash, salt } });
         }
     }

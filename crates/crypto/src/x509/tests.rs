@@ -24,7 +24,7 @@ fn p256() -> Key {
 
 fn issue(issuer: Issuer<'_>, key: &Key, subject: &str, usage: Usage) -> Certificate {
     let public_key_info = key.public_key_info().unwrap();
-    let order = CertificateOrder {
+    let order = CertificateTemplate {
         subject,
         public_key_info: &public_key_info,
         usage,

@@ -44,7 +44,8 @@ fn keys_are_read_again_from_every_format() {
     }
 }
 
-/// Nonces are inverted by Fermat's theorem. In a group of composite order, signatures would be wrong and reveal the key.
+/// Nonces are inverted by Fermat's theorem. In a group of composite order, signatures would be wrong and
+/// reveal the key.
 #[test]
 fn invalid_dsa_parameters_are_refused() {
     let good = parameters(1024, 160);

@@ -49,7 +49,8 @@ fn xcbc_mac() {
     assert_eq!(refusal, ReturnCode::KEY_SIZE_RANGE);
 }
 
-/// NIST SP 800-38B, examples for AES-128 and three-key TDEA; RFC 8439 section 2.5.2; FIPS 113's CBC-MAC by its definition.
+/// NIST SP 800-38B, examples for AES-128 and three-key TDEA; RFC 8439 section 2.5.2; FIPS 113's CBC-MAC by
+/// its definition.
 #[test]
 fn macs() {
     let aes = key(KeyType::Aes, &unhex(AES128));

@@ -1,5 +1,5 @@
-//! Tries every mechanism in the table with every kind of key and parameters, in every operation. Valid combinations
-//! work, the others are refused with the right return code, and nothing panics.
+//! Tries every mechanism in the table with every kind of key and parameters, in every operation. Valid
+//! combinations work, the others are refused with the right return code, and nothing panics.
 
 use strongroom_crypto::{
     Input, Key, Stream, StreamKind, decrypt, derive, encrypt, generate_pair, generate_secret, sign, unwrap,

@@ -1,9 +1,11 @@
-//! The duration of PKCS #1 v1.5 decryption and unwrapping doesn't show whether the padding was valid (docs/reference/attacks.md, A15t).
+//! The duration of PKCS #1 v1.5 decryption and unwrapping doesn't show whether the padding was valid
+//! (docs/reference/attacks.md, A15t).
 //!
-//! Ciphertexts of all classes are measured in turn, so that other load on the machine affects all of them alike, and the
-//! lower quartiles of many rounds are compared. They may differ by [`BOUND`] of the time. That is far above what an attacker
-//! could measure over many hours on a quiet machine, and far below what a branch on the padding costs that skips a hash or
-//! returns another error. A class with a little more work on purpose shows that the test would detect such a difference.
+//! Ciphertexts of all classes are measured in turn, so that other load on the machine affects all of them
+//! alike, and the lower quartiles of many rounds are compared. They may differ by [`BOUND`] of the time. That
+//! is far above what an attacker could measure over many hours on a quiet machine, and far below what a
+//! branch on the padding costs that skips a hash or returns another error. A class with a little more work on
+//! purpose shows that the test would detect such a difference.
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};

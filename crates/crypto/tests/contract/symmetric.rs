@@ -93,8 +93,8 @@ fn feedback_modes() {
     }
 }
 
-/// Addendum to NIST SP 800-38A: CBC-CS1 is CBC where there is nothing to steal, and else ends in the encryption of the padded
-/// rest, before which so many bytes are missing.
+/// Addendum to NIST SP 800-38A: CBC-CS1 is CBC where there is nothing to steal, and else ends in the
+/// encryption of the padded rest, before which so many bytes are missing.
 #[test]
 fn ciphertext_stealing() {
     let key = key(KeyType::Aes, &unhex(AES128));
@@ -311,7 +311,8 @@ fn des() {
     }
 }
 
-/// CloudHSM's mechanisms generate the vector of AES-GCM, and accept only the standard's initial value for key wrapping.
+/// CloudHSM's mechanisms generate the vector of AES-GCM, and accept only the standard's initial value for key
+/// wrapping.
 #[test]
 fn vendor_mechanisms_match_known_answers() {
     let value = key(KeyType::Aes, &[7; 32]);
@@ -353,7 +354,8 @@ fn vendor_mechanisms_match_known_answers() {
     assert_eq!(unaligned, ReturnCode::KEY_SIZE_RANGE);
 }
 
-/// PKCS#11 3.2 sections 6.10 and 6.16: zeros fill the last block of a wrapped key. They're removed from a key whose length is known.
+/// PKCS#11 3.2 sections 6.10 and 6.16: zeros fill the last block of a wrapped key. They're removed from a key
+/// whose length is known.
 #[test]
 fn wrapped_keys_are_filled_with_zeros() {
     let (aes, des) = (key(KeyType::Aes, &[7; 16]), key(KeyType::Des3, &unhex("0123456789abcdef").repeat(3)));

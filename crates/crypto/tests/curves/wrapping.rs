@@ -84,7 +84,8 @@ fn rsa_aes_key_wrap_is_oaep_and_kwp() {
     assert_eq!(code(wrap(&RSA.public_key, &plain, b"x")), ReturnCode::MECHANISM_PARAM_INVALID);
 }
 
-/// What is wrapped is unwrapped by hand: the secret by `CKM_ECDH1_DERIVE`, which other tests compare, then KWP by `openssl`.
+/// What is wrapped is unwrapped by hand: the secret by `CKM_ECDH1_DERIVE`, which other tests compare, then
+/// KWP by `openssl`.
 #[test]
 #[cfg_attr(not(feature = "external-tools"), ignore = "needs openssl")]
 fn ecdh_aes_key_wrap_is_ecdh_and_kwp() {

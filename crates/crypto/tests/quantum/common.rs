@@ -42,7 +42,8 @@ pub(crate) fn altered(bytes: &[u8], at: usize) -> Vec<u8> {
     bytes
 }
 
-/// Checks that both keys can be read from their DER encodings, and that truncated, extended and changed encodings are refused.
+/// Checks that both keys can be read from their DER encodings, and that truncated, extended and changed
+/// encodings are refused.
 #[track_caller]
 pub(crate) fn survive_encoding(pair: &KeyPair, key_type: KeyType) {
     let der = pair.public_key.public_key_info().unwrap();
@@ -83,7 +84,8 @@ pub(crate) fn in_parts(key: &Key, mechanism: &Mechanism, message: &[u8]) -> Resu
     stream.finish()
 }
 
-/// Returns whether this level tests a parameter set of SLH-DSA. Four of the six with small signatures take seconds to sign.
+/// Returns whether this level tests a parameter set of SLH-DSA. Four of the six with small signatures take
+/// seconds to sign.
 pub(crate) fn is_tested(slh_dsa_set: u64) -> bool {
     ![5, 6, 9, 10].contains(&slh_dsa_set) || std::env::var("NEXTEST_PROFILE").as_deref() == Ok("full")
 }

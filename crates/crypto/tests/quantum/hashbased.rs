@@ -20,7 +20,8 @@ fn public(value: &[u8]) -> Attributes {
     Attributes::new().with(A::VALUE, value)
 }
 
-/// Checks that the signature verifies, in one call and in parts, and that changed, truncated and extended ones don't.
+/// Checks that the signature verifies, in one call and in parts, and that changed, truncated and extended
+/// ones don't.
 #[track_caller]
 fn judge(kind: MechanismType, key_type: KeyType, value: &[u8], message: &[u8], signature: &[u8]) -> Key {
     let key = imported(ObjectClass::PublicKey, key_type, &public(value)).unwrap();
@@ -64,8 +65,8 @@ fn hss<H: HashChain>((hash, len): HashOf, levels: &[(LmotsAlgorithm, LmsAlgorith
     random::fill(seed.as_mut_slice());
     let (mut private, public) = hbs_lms::keygen::<H>(&parameters, &seed, None).expect("a key pair");
     let mut public = public.as_slice().to_vec();
-    // The crate numbers all types as those of SHA-256; SP 800-208 has five trees and four one-time signatures of each
-    // hash. They aren't part of what is signed by one level.
+    // The crate numbers all types as those of SHA-256; SP 800-208 has five trees and four one-time signatures
+    // of each hash. They aren't part of what is signed by one level.
     raise(&mut public, 4, 5 * hash);
     raise(&mut public, 8, 4 * hash);
     for message_len in [0, 100] {
@@ -94,7 +95,8 @@ fn hss_signatures_of_another_implementation_verify() {
     hss::<Sha256_256>((0, 32), &[(LmotsW8, LmsAlgorithm::LmsH5), (LmotsW4, LmsAlgorithm::LmsH5)]);
     hss::<Sha256_256>((0, 32), &[(LmotsW2, LmsAlgorithm::LmsH10)]);
     hss::<Shake256_256>((2, 32), &[(LmotsW1, LmsAlgorithm::LmsH5)]);
-    // With digits of one bit and hashes of 192, the crate moves checksums by 7 bits, not by 8 as SP 800-208 has it.
+    // With digits of one bit and hashes of 192, the crate moves checksums by 7 bits, not by 8 as SP 800-208
+    // has it.
     for ots in [LmotsW2, LmotsW4, LmotsW8] {
         hss::<Sha256_192>((1, 24), &[(ots, LmsAlgorithm::LmsH5)]);
         hss::<Shake256_256>((2, 32), &[(ots, LmsAlgorithm::LmsH5)]);

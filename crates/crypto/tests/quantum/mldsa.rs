@@ -16,8 +16,8 @@ const KEY: KeyType = KeyType::MlDsa;
 const SETS: [(u64, usize, usize, usize); 3] =
     [(1, 1312, 2560, 2420), (2, 1952, 4032, 3309), (3, 2592, 4896, 4627)];
 
-/// The other implementation's deterministic signature over a message with a context, for a seed; and its verdict, for a
-/// public key.
+/// The other implementation's deterministic signature over a message with a context, for a seed; and its
+/// verdict, for a public key.
 type Signs = fn(&[u8], &[u8], &[u8]) -> Vec<u8>;
 type Verifies = fn(&[u8], &[u8], &[u8], &[u8]) -> bool;
 

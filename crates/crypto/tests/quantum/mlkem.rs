@@ -15,7 +15,8 @@ const KEY: KeyType = KeyType::MlKem;
 const SETS: [(u64, usize, usize, usize); 3] =
     [(1, 800, 1632, 768), (2, 1184, 2400, 1088), (3, 1568, 3168, 1568)];
 
-/// The other implementation's ciphertext for a public key, with the secret; and the secret of a ciphertext for a seed.
+/// The other implementation's ciphertext for a public key, with the secret; and the secret of a ciphertext
+/// for a seed.
 macro_rules! other {
     ($set:ident) => {
         (
@@ -55,7 +56,8 @@ fn secrets_are_those_of_the_second_implementation() {
             assert_eq!(ours.secret.as_slice(), theirs);
             assert_eq!(their_public, public);
 
-            // A ciphertext that was tampered with gives another secret, always the same one (implicit rejection).
+            // A ciphertext that was tampered with gives another secret, always the same one (implicit
+            // rejection).
             let bad = altered(&ours.ciphertext, ciphertext_len / 2);
             let made_up = decapsulate(&pair.key, &KEM, &bad).unwrap();
             assert_ne!(made_up, ours.secret);

@@ -1,5 +1,5 @@
-//! SLH-DSA against the crate `fips205`. Signing takes from hundredths of a second to a second, so that each set signs as
-//! little as possible.
+//! SLH-DSA against the crate `fips205`. Signing takes from hundredths of a second to a second, so that each
+//! set signs as little as possible.
 
 use fips205::traits::{SerDes, Signer, Verifier};
 use strongroom_crypto::{Input, digest, random, sign, verify};
@@ -58,7 +58,8 @@ fn sets() -> [(u64, usize, usize, (Signs, Verifies)); 12] {
     ]
 }
 
-/// All twelve parameter sets agree with the other implementation; those with fast signatures also over digests.
+/// All twelve parameter sets agree with the other implementation; those with fast signatures also over
+/// digests.
 #[test]
 fn signatures_are_those_of_the_second_implementation() {
     for (number, n, signature_len, (signs, verifies)) in

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use strongroom_daemon_home::files::{PRIVATE, replace};
 use strongroom_node::audit::{AuditSink, Event, log_damaged};
-use strongroom_os::files::{IfExists, PRIVATE_FOLDER, create_folders, is_at, rename, status};
+use strongroom_os::files::{IfExists, PRIVATE_DIRECTORY, create_directories, is_at, rename, status};
 
 use super::{FileSink, State, open_private};
 use crate::files::HEAD_FILE;
@@ -62,7 +62,7 @@ impl FileSink {
         let Some(change) = self.detect_change(state) else { return Ok(()) };
         let damage = format!("{} was {change} while the node ran", state.path.display());
 
-        create_folders(&self.dir, PRIVATE_FOLDER)?;
+        create_directories(&self.dir, PRIVATE_DIRECTORY)?;
         self.rotate(state)?;
         self.is_ready.store(false, Ordering::Relaxed);
 

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::atomic::Ordering;
 
 use strongroom_node::audit::Event;
-use strongroom_os::files::{flush, flush_folder};
+use strongroom_os::files::{flush, flush_directory};
 
 use super::FileSink;
 use crate::line::Description;
@@ -99,7 +99,7 @@ impl FileSink {
         for file in &written_files {
             flush(file, &self.dir)?;
         }
-        flush_folder(&self.dir)
+        flush_directory(&self.dir)
     }
 
     /// Returns the records in `content` that have a valid MAC and belong to this stream. Forged or foreign

@@ -16,7 +16,7 @@ use base64ct::{Base64, Encoding};
 use serde::Deserialize;
 use strongroom_aws::presign::Presign;
 use strongroom_aws::{Secret, Timestamp};
-use strongroom_cluster::MAX_IMAGE;
+use strongroom_cluster::MAX_ARCHIVE_SIZE;
 use strongroom_crypto::digest::DigestStream;
 use strongroom_model::Hash;
 use ureq::http::{Response, StatusCode};
@@ -283,7 +283,7 @@ impl Bucket {
 /// Replaces the content of `target` with a response's body. Doesn't use `io::copy`, because errors of the
 /// connection are retried, and errors of the file aren't.
 fn save_body(body: &mut Body, target: &mut ArchiveFile) -> Result<(), RequestError> {
-    let mut reader = body.with_config().limit(MAX_IMAGE as u64 + 1).reader();
+    let mut reader = body.with_config().limit(MAX_ARCHIVE_SIZE as u64 + 1).reader();
     target.clear().map_err(RequestError::File)?;
 
     let mut buffer = vec![0; BUFFER_SIZE];

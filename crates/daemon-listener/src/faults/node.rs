@@ -58,7 +58,7 @@ pub(crate) enum RequestFault {
 
 impl Faults {
     /// Returns the current faults, or `None` if requests can go straight to the node.
-    pub fn now(&self) -> Option<InjectedFaults> {
+    pub fn current(&self) -> Option<InjectedFaults> {
         match self.packed.load(Ordering::Relaxed) {
             0 => None,
             packed => Some(InjectedFaults::unpack(packed)),
@@ -68,7 +68,7 @@ impl Faults {
     /// Applies `change` to the faults, and wakes the threads that a hang or a delay is blocking.
     pub fn change(&self, change: impl FnOnce(&mut InjectedFaults)) {
         let _guard = self.change_lock.lock();
-        let mut injected = self.now().unwrap_or_default();
+        let mut injected = self.current().unwrap_or_default();
         change(&mut injected);
         self.packed.store(injected.pack(), Ordering::Relaxed);
         self.changed.notify_all();
@@ -79,7 +79,7 @@ impl Faults {
     pub(crate) fn hang(&self, should_stop: impl Fn() -> bool) -> bool {
         let mut guard = self.change_lock.lock();
         let mut has_blocked = false;
-        while self.now().is_some_and(|injected| injected.hangs) && !should_stop() {
+        while self.current().is_some_and(|injected| injected.hangs) && !should_stop() {
             self.changed.wait_for(&mut guard, POLL_INTERVAL);
             has_blocked = true;
         }
@@ -92,7 +92,7 @@ impl Faults {
         let started = Instant::now();
         let mut guard = self.change_lock.lock();
 
-        while let Some(InjectedFaults { delay_ms, .. }) = self.now()
+        while let Some(InjectedFaults { delay_ms, .. }) = self.current()
             && delay_ms > 0
             && !should_stop()
         {
@@ -179,7 +179,7 @@ mod tests {
     #[test]
     fn faults_are_set_and_cleared() {
         let faults = Faults::default();
-        assert_eq!(faults.now(), None);
+        assert_eq!(faults.current(), None);
         faults.change(|injected| injected.delay_ms = MAX_DELAY_MS);
         faults.change(|injected| injected.throttle_percent = 100);
         faults.change(|injected| injected.hangs = true);
@@ -189,13 +189,13 @@ mod tests {
             hangs: true,
             ..InjectedFaults::default()
         };
-        assert_eq!(faults.now(), Some(all));
+        assert_eq!(faults.current(), Some(all));
         assert_eq!(
             all.describe(),
             ["delays answers by 60000 ms", "answers 100 % of calls by busy", "answers nothing"]
         );
         faults.change(|injected| *injected = InjectedFaults::default());
-        assert_eq!(faults.now(), None);
+        assert_eq!(faults.current(), None);
     }
 
     #[test]

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use parking_lot::{Condvar, Mutex};
-use strongroom_faults::{DueEvent, Event, Fault, Judge, Outcome, Plan};
-use strongroom_monitor::{Moment, short};
+use strongroom_faults::{DueEvent, Evaluator, Event, Fault, Outcome, Plan};
+use strongroom_monitor::Moment;
+use strongroom_text::abbreviate;
 use tokio::sync::Notify;
 
 use super::node::POLL_INTERVAL;
@@ -20,12 +21,21 @@ pub const CONSOLE_PLAN: &str = "the console's plan";
 ///
 /// The callback returns an error if the action is impossible. Ending an event that isn't active must do
 /// nothing.
-pub(crate) type EventHandler = Box<dyn Fn(&RunningPlan, &DueEvent, bool) -> Result<(), String> + Send + Sync>;
+pub(crate) type EventHandler =
+    Box<dyn Fn(&RunningPlan, &DueEvent, bool) -> Result<(), ImpossibleEvent> + Send + Sync>;
+
+/// The error that the daemon returns when it can't start or end an event of a fault plan.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+pub struct ImpossibleEvent {
+    /// The reason why the action failed, as the daemon's log quotes it.
+    pub reason: String,
+}
 
 /// A fault plan that has been loaded into a cluster.
 pub struct RunningPlan {
     /// The evaluator that counts calls and decides which of them the plan hits.
-    pub judge: Judge,
+    pub evaluator: Evaluator,
     /// Where the plan came from: a file name, `-` for standard input, or [`CONSOLE_PLAN`].
     pub source: String,
     /// The plan's TOML text, as the user wrote it.
@@ -71,7 +81,7 @@ impl RunningPlan {
         event_handler: EventHandler,
     ) -> io::Result<Arc<Self>> {
         let running = Arc::new(Self {
-            judge: Judge::new(plan),
+            evaluator: Evaluator::new(plan),
             source,
             text,
             loaded: Instant::now(),
@@ -101,19 +111,19 @@ impl RunningPlan {
     /// daemons, the counts are loaded before `decide` and saved afterward.
     pub(crate) fn with_shared_counts<T>(&self, decide: impl FnOnce() -> T) -> T {
         match self.shared_counts.get() {
-            Some(file) => shared_counts::synchronize(&file.lock(), &self.judge, decide),
+            Some(file) => shared_counts::synchronize(&file.lock(), &self.evaluator, decide),
             None => decide(),
         }
     }
 
     /// Returns the time that has passed since the plan was loaded.
-    pub fn now(&self) -> Duration {
+    pub fn elapsed(&self) -> Duration {
         self.loaded.elapsed()
     }
 
     /// Returns the moment at which the plan was loaded.
     pub fn loaded(&self) -> Moment {
-        Moment::of(self.loaded)
+        Moment::from_instant(self.loaded)
     }
 
     /// Returns the plan's source in a form that fits into a message after "the plan from".
@@ -122,18 +132,18 @@ impl RunningPlan {
             "-" => "standard input".to_owned(),
             CONSOLE_PLAN => "the console".to_owned(),
             // A client chooses the file name, and the console presents text in backticks as a command to run.
-            file => short(file).replace('`', "\""),
+            file => abbreviate(file).replace('`', "\""),
         }
     }
 
     /// Returns the fault that produced an outcome, or `None` if no fault fired.
     pub fn fired(&self, outcome: &Outcome) -> Option<&Fault> {
         // The index can be out of range: another plan may have been loaded while the call was waiting.
-        self.judge.plan().faults.get(outcome.fault?)
+        self.evaluator.plan().faults.get(outcome.fault?)
     }
 
     /// Returns the events that are currently active, each with its start and the message that explains it.
-    pub fn lasting(&self) -> Vec<(Event, Moment, String)> {
+    pub fn active_events(&self) -> Vec<(Event, Moment, String)> {
         let state = self.state.lock();
         state
             .active_events
@@ -144,7 +154,7 @@ impl RunningPlan {
 
     /// Returns the fault that defines an event of this plan.
     pub fn fault_of(&self, event: &DueEvent) -> &Fault {
-        &self.judge.plan().faults[event.fault]
+        &self.evaluator.plan().faults[event.fault]
     }
 
     /// Returns the message with which the console attributes an event to its line in the plan.
@@ -154,7 +164,11 @@ impl RunningPlan {
 
     /// Returns the phrase that identifies an event in the daemon's log.
     fn log_name(&self, event: &DueEvent) -> String {
-        format!("the fault {{ {} }} of the plan from {}", short(&self.fault_of(event).text), self.origin())
+        format!(
+            "the fault {{ {} }} of the plan from {}",
+            abbreviate(&self.fault_of(event).text),
+            self.origin()
+        )
     }
 
     /// Starts and ends events at their scheduled times. Returns when the plan has ended.
@@ -169,8 +183,8 @@ impl RunningPlan {
             }
 
             let ends = state.active_events.iter().filter_map(|active| active.end);
-            if let Some(next_change) = ends.chain(self.judge.next_event_time()).min() {
-                self.changed.wait_for(&mut state, next_change.saturating_sub(self.now()));
+            if let Some(next_change) = ends.chain(self.evaluator.next_event_time()).min() {
+                self.changed.wait_for(&mut state, next_change.saturating_sub(self.elapsed()));
             } else {
                 self.changed.wait(&mut state);
             }
@@ -178,13 +192,13 @@ impl RunningPlan {
     }
 
     fn start_due_events(&self) {
-        for event in self.judge.due(self.now()) {
-            self.cause(&event);
+        for event in self.evaluator.take_due_events(self.elapsed()) {
+            self.start_event(&event);
         }
     }
 
     fn end_expired_events(&self) {
-        let now = self.now();
+        let now = self.elapsed();
         let expired: Vec<_> = {
             let mut state = self.state.lock();
             state.active_events.extract_if(.., |active| active.end.is_some_and(|end| end <= now)).collect()
@@ -197,11 +211,11 @@ impl RunningPlan {
 
     /// Starts an event, and blocks until it has taken effect. Returns false if the event is impossible, for
     /// example because its node has been removed.
-    pub fn cause(&self, event: &DueEvent) -> bool {
+    pub fn start_event(&self, event: &DueEvent) -> bool {
         if let Err(problem) = (self.event_handler)(self, event, true) {
             // The event may have taken effect in part, so it's rolled back.
             let _ = (self.event_handler)(self, event, false);
-            if self.judge.note_impossible(event, problem.to_string(), self.now()) {
+            if self.evaluator.record_impossible(event, problem.to_string(), self.elapsed()) {
                 tracing::error!("{} is impossible: {problem}", self.log_name(event));
             }
             return false;
@@ -219,7 +233,7 @@ impl RunningPlan {
         state.active_events.push(ActiveEvent {
             due: event.clone(),
             started: Moment::now(),
-            end: event.lasts.map(|duration| self.now() + duration),
+            end: event.lasts.map(|duration| self.elapsed() + duration),
         });
         self.changed.notify_all();
         true

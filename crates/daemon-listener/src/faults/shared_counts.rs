@@ -6,7 +6,7 @@
 use std::fs::File;
 use std::io;
 
-use strongroom_faults::{Judge, Progress};
+use strongroom_faults::{Evaluator, Progress};
 use strongroom_os::files;
 
 /// The maximum number of bytes that are read from the file.
@@ -15,7 +15,7 @@ const MAX_FILE_BYTES: u64 = 1024 * 1024;
 /// Locks the file, loads its counts into `evaluator`, runs `decide`, and writes the updated counts back.
 ///
 /// If the file can't be read, the evaluator continues with its own counts.
-pub(super) fn synchronize<T>(file: &File, evaluator: &Judge, decide: impl FnOnce() -> T) -> T {
+pub(super) fn synchronize<T>(file: &File, evaluator: &Evaluator, decide: impl FnOnce() -> T) -> T {
     if file.lock().is_ok()
         && let Some(progress) = read_progress(file)
     {

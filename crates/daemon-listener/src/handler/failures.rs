@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use strongroom_model::{Error, Handle, NodeId, ObjectLocation, UserName};
-use strongroom_monitor::{ListedCall, Moment, short, short_reason};
+use strongroom_monitor::{ListedCall, Moment};
 use strongroom_node::{Connection, StoredObject};
+use strongroom_text::{abbreviate, abbreviate_to};
 use strongroom_wire::{FailureReport, REPORTS_FAILURES};
 
 use super::ConnectionHandler;
@@ -15,6 +16,9 @@ const MAX_LABEL_BYTES: usize = 1024;
 pub(super) const MAX_ID_BYTES: usize = 256;
 /// The maximum length of a function name that a client supplies, in characters.
 const MAX_FUNCTION_CHARS: usize = 40;
+/// The maximum length of the reason for a failed call, in characters. A reason may quote a user-supplied
+/// string. Reasons get more space than other strings, because their last part tells the user what to do.
+const MAX_REASON_CHARS: usize = 400;
 /// The maximum age of a failure report. Older reports are ignored, because the timeline covers only an hour.
 const MAX_REPORT_AGE: Duration = Duration::from_secs(3600);
 
@@ -40,7 +44,7 @@ impl ConnectionHandler<'_> {
             mechanism: report.mechanism,
             fault: report.fault.and_then(|line| usize::try_from(line).ok()),
             user: user.map(|user| user.as_str().to_owned()),
-            program: report.program.as_deref().map(short),
+            program: report.program.as_deref().map(abbreviate),
             process: Some(report.process),
             ..reported_call(&report.function, report.node)
         };
@@ -49,9 +53,9 @@ impl ConnectionHandler<'_> {
         let timeline = &self.interceptor.cluster.timeline;
         let now = Instant::now();
         if !report.is_counted {
-            timeline.add(call.clone(), Moment::of(now), None);
+            timeline.add(call.clone(), Moment::from_instant(now), None);
         }
-        timeline.add_failed(call, Moment::of(now.checked_sub(age).unwrap_or(now)));
+        timeline.add_failed(call, Moment::from_instant(now.checked_sub(age).unwrap_or(now)));
     }
 
     /// Adds the name of the key to a call, and the return code and reason if the call has failed.
@@ -66,7 +70,8 @@ impl ConnectionHandler<'_> {
 
         let Some(error) = error else { return call };
         call.result = error.code;
-        call.message = Some(short_reason(&error.message)).filter(|message| !message.is_empty());
+        let reason = abbreviate_to(&error.message, MAX_REASON_CHARS);
+        call.message = Some(reason).filter(|reason| !reason.is_empty());
 
         let is_injected = call.fault.is_some() && call.message.is_some();
         if let Some(handle) = call.handle
@@ -121,7 +126,7 @@ fn explain_hidden_object(call: &mut ListedCall, connection: &Connection, object:
 /// Creates a timeline entry for a function name that came from a client. The name is untrusted, so its length
 /// is limited.
 pub(super) fn reported_call(function: &str, node: Option<NodeId>) -> ListedCall {
-    ListedCall::of(function.chars().take(MAX_FUNCTION_CHARS).collect::<String>(), node)
+    ListedCall::new(function.chars().take(MAX_FUNCTION_CHARS).collect::<String>(), node)
 }
 
 /// Returns the name under which the console shows an object: its label, or its ID if the label is empty.
@@ -130,7 +135,7 @@ pub(super) fn display_name(object: &StoredObject) -> String {
     if label.is_empty()
         && let Some(id) = object.id_name(MAX_ID_BYTES)
     {
-        return short(&id);
+        return abbreviate(&id);
     }
-    short(&label)
+    abbreviate(&label)
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
-use strongroom_faults::{Break, Load, QueueDecision};
+use strongroom_faults::{DropPoint, Load, QueueDecision};
 use strongroom_model::{AttributeType, Error, KeyType, ReturnCode};
 use strongroom_node::Connection;
 use strongroom_wire::{Envelope, FailureReport, Numbered, Reply, Request, Response, Work, encode};
@@ -105,10 +105,14 @@ impl ConnectionHandler<'_> {
 
     /// Chooses the fault for one request. A `drop` from the fault plan takes precedence over the node's
     /// random faults.
-    fn choose_request_fault(&self, injected: InjectedFaults, planned_drop: Option<Break>) -> RequestFault {
+    fn choose_request_fault(
+        &self,
+        injected: InjectedFaults,
+        planned_drop: Option<DropPoint>,
+    ) -> RequestFault {
         match planned_drop {
-            Some(Break::Before) => return RequestFault::DropBefore,
-            Some(Break::After) => return RequestFault::DropAfter,
+            Some(DropPoint::Before) => return RequestFault::DropBefore,
+            Some(DropPoint::After) => return RequestFault::DropAfter,
             None => {}
         }
 
@@ -154,9 +158,9 @@ impl ConnectionHandler<'_> {
         connection: &mut Connection,
         request: Numbered<Envelope>,
     ) -> Result<ControlFlow<()>, ConnectionError> {
-        let is_notification = matches!(request.message.request, Request::Announce(_));
+        let is_notification = matches!(request.message.request, Request::Notify(_));
         match request.message.request {
-            Request::Announce(_) => self.handle_notification(connection, request)?,
+            Request::Notify(_) => self.handle_notification(connection, request)?,
             Request::LastRemoval => self.handle_removal_query(connection, request)?,
             _ => self.execute_and_record_reports(connection, request)?,
         }

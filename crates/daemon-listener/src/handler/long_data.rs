@@ -3,7 +3,7 @@
 use std::io;
 
 use strongroom_model::Blob;
-use strongroom_wire::{self as wire, LONG, Numbered, Reply, Response};
+use strongroom_wire::{self as wire, MIN_LONG_DATA_LEN, Numbered, Reply, Response};
 
 use crate::channel::Channel;
 
@@ -15,7 +15,7 @@ pub(super) enum LongData {
     InDataArea(Blob),
 }
 
-/// Appends the frame of a reply to `out`. If the reply ends with a payload of at least [`LONG`] bytes, the
+/// Appends the frame of a reply to `out`. If the reply ends with a payload of at least [`MIN_LONG_DATA_LEN`] bytes, the
 /// payload is moved out of the reply and returned, and the caller must send it with [`LongData::send_after`].
 ///
 /// # Errors
@@ -27,7 +27,8 @@ pub(super) fn encode(
     out: &mut Vec<u8>,
 ) -> io::Result<Option<LongData>> {
     let payload = reply.message.result.as_mut().ok().and_then(Response::last_data);
-    let Some(payload) = payload.filter(|payload| payload.len() >= LONG).map(std::mem::take) else {
+    let Some(payload) = payload.filter(|payload| payload.len() >= MIN_LONG_DATA_LEN).map(std::mem::take)
+    else {
         wire::encode(reply, out)?;
         return Ok(None);
     };

@@ -166,7 +166,7 @@ impl ConnectionHandler<'_> {
         welcome.memory_channel = memory_channel.is_some();
         encode_welcome(&welcome, self.protocol, &mut self.out)?;
 
-        if self.interceptor.faults.now().is_some() {
+        if self.interceptor.faults.current().is_some() {
             self.interceptor.faults.hang(|| self.guard.is_closed());
         }
         let Some(memory_channel) = memory_channel else { return self.flush() };
@@ -217,7 +217,7 @@ impl ConnectionHandler<'_> {
             }
 
             self.guard.count_request();
-            if let Some(faults) = self.interceptor.faults.now() {
+            if let Some(faults) = self.interceptor.faults.current() {
                 if self.handle_intercepted_request(connection, request, faults)?.is_break() {
                     return Ok(());
                 }
@@ -241,7 +241,7 @@ impl ConnectionHandler<'_> {
 
         self.reader.await_message();
         let out_capacity = self.out.capacity();
-        let frame = self.frames.next_asking(&mut self.reader, limits::MAX_FRAME, |size| {
+        let frame = self.frames.next_reserving(&mut self.reader, limits::MAX_FRAME, |size| {
             self.reservation.reserve(size + out_capacity, is_authenticated, || self.guard.is_closed())
         })?;
         let Some(body) = frame else { return Ok(None) };
@@ -326,7 +326,7 @@ impl ConnectionHandler<'_> {
 
         // A remote client can't map the watch page, so the reply tells the client to report its calls.
         if reply.readiness == Readiness::Ready
-            && self.interceptor.faults.now().is_some()
+            && self.interceptor.faults.current().is_some()
             && (self.interceptor.cluster.plan.read().is_some() || self.shared.recorder.is_on())
         {
             reply.readiness = Readiness::Watched;
@@ -367,7 +367,7 @@ impl ConnectionHandler<'_> {
 
     fn wait_for_injected_delay(&self) {
         // `delay` takes a lock, which a node without faults shouldn't pay for.
-        if self.interceptor.faults.now().is_some() {
+        if self.interceptor.faults.current().is_some() {
             self.interceptor.faults.delay(|| self.guard.is_closed());
         }
     }

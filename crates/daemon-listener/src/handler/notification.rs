@@ -14,7 +14,7 @@ use strongroom_model::{Error, Handle, ReturnCode};
 use strongroom_monitor::ListedCall;
 use strongroom_node::Connection;
 use strongroom_wire::{
-    CallFacts, CallQuery, CallVerdict, Envelope, Judgement, Numbered, Reply, Request, Response, encode,
+    CallContext, CallEvaluation, CallQuery, CallVerdict, Envelope, Numbered, Reply, Request, Response, encode,
 };
 
 use super::ConnectionHandler;
@@ -67,7 +67,7 @@ impl ConnectionHandler<'_> {
     ) -> io::Result<()> {
         let Numbered { number, message: envelope } = request;
         let session = envelope.session;
-        let Request::Announce(notification) = envelope.request.clone() else { return Ok(()) };
+        let Request::Notify(notification) = envelope.request.clone() else { return Ok(()) };
 
         // The node responds with the names of the user and the key, which the plan's conditions refer to.
         let node_reply = connection.handle(envelope);
@@ -110,19 +110,19 @@ impl ConnectionHandler<'_> {
     }
 
     /// Responds to a client's query about a call. Returns `None` if a `rate` fault makes the node busy.
-    fn evaluate(&self, notified: &NotifiedCall<'_>, query: CallQuery) -> Option<Judgement> {
+    fn evaluate(&self, notified: &NotifiedCall<'_>, query: CallQuery) -> Option<CallEvaluation> {
         let NotifiedCall { plan, call, .. } = notified;
         let Decision { verdict, fault_line, numbers } = match query {
             CallQuery::Verdict | CallQuery::VerdictAfterIdle(_) if can_fail(call.function) => {
                 self.decide_counted_call(notified)?
             }
-            CallQuery::Verdict | CallQuery::VerdictAfterIdle(_) | CallQuery::Facts => {
+            CallQuery::Verdict | CallQuery::VerdictAfterIdle(_) | CallQuery::Context => {
                 self.decide_uncounted_call(notified)
             }
             CallQuery::Rest(id) => self.resume_deferred_call(notified, id),
         };
 
-        let facts = CallFacts {
+        let context = CallContext {
             nth: numbers.nth,
             process: numbers.process,
             session: numbers.session,
@@ -130,7 +130,7 @@ impl ConnectionHandler<'_> {
             fault: fault_line.map(|line| line as u64),
             plan: plan.map(|plan| plan.source.chars().take(MAX_SOURCE_CHARS).collect()),
         };
-        Some(Judgement { verdict, facts, is_watched: plan.is_some() || self.shared.recorder.is_on() })
+        Some(CallEvaluation { verdict, context, is_watched: plan.is_some() || self.shared.recorder.is_on() })
     }
 
     /// Counts a call in the plan, and applies the fault that fires on the call. Returns `None` if a `rate`
@@ -138,7 +138,7 @@ impl ConnectionHandler<'_> {
     fn decide_counted_call(&self, notified: &NotifiedCall<'_>) -> Option<Decision> {
         let cluster = &self.interceptor.cluster;
         let outcome =
-            cluster.with_judge(notified.plan, |evaluator, now| evaluator.decide(&notified.call, now));
+            cluster.with_evaluator(notified.plan, |evaluator, now| evaluator.decide(&notified.call, now));
 
         if outcome.verdict == Verdict::Busy
             && let Some(line) = outcome.line
@@ -170,7 +170,7 @@ impl ConnectionHandler<'_> {
     fn decide_uncounted_call(&self, notified: &NotifiedCall<'_>) -> Decision {
         let cluster = &self.interceptor.cluster;
         let outcome = cluster
-            .with_judge(notified.plan, |evaluator, now| evaluator.decide_uncounted(&notified.call, now));
+            .with_evaluator(notified.plan, |evaluator, now| evaluator.decide_uncounted(&notified.call, now));
         let numbers = outcome.numbers;
 
         if let Verdict::Answer(answer) = outcome.verdict
@@ -235,7 +235,7 @@ impl ConnectionHandler<'_> {
         let mut effects = Effects { verdict: CallVerdict::Begins, failure: None, pending };
 
         match outcome.verdict {
-            Verdict::GoOn | Verdict::Busy | Verdict::Throw(_) => {}
+            Verdict::Proceed | Verdict::Busy | Verdict::Throw(_) => {}
             Verdict::Drop(point) => effects.pending.drop_point = Some(point),
             Verdict::Fail(error) => effects.failure = Some(error),
             Verdict::Hang(timeout) => plan.delay(timeout, || self.is_abandoned()),
@@ -248,7 +248,7 @@ impl ConnectionHandler<'_> {
                 }
             }
             Verdict::Event(event) => {
-                let has_fired = plan.cause(&event);
+                let has_fired = plan.start_event(&event);
                 if !has_fired {
                     effects.pending.line = None;
                 }
@@ -281,7 +281,7 @@ impl ConnectionHandler<'_> {
 
     fn record_fired_fault(&self, plan: Option<&RunningPlan>, outcome: &Outcome) {
         if let Some(fault) = plan.and_then(|plan| plan.fired(outcome)) {
-            self.interceptor.cluster.note_happened(fault);
+            self.interceptor.cluster.record_fired(fault);
         }
     }
 

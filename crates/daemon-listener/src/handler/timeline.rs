@@ -180,7 +180,7 @@ impl ConnectionHandler<'_> {
             fault: summary.fault_line,
             user: user.map(|user| user.as_str().to_owned()),
             key: summary.deleted_name,
-            ..ListedCall::of(summary.function, Some(self.node.id()))
+            ..ListedCall::new(summary.function, Some(self.node.id()))
         };
         if summary.is_ambiguous_search {
             entry.message = Some(AMBIGUOUS_SEARCH_WARNING.to_owned());
@@ -232,12 +232,12 @@ impl ConnectionHandler<'_> {
             // Current clients report their failed calls themselves. The node has to list the errors of older
             // clients, and the warnings about successful calls, which no client reports.
             if self.protocol < REPORTS_FAILURES || !call.is_error() {
-                timeline.add_failed(call.clone(), Moment::of(now));
+                timeline.add_failed(call.clone(), Moment::from_instant(now));
             }
         }
 
         if call.needs_attention() || self.shared.is_measured() {
-            timeline.add(call, Moment::of(now), duration);
+            timeline.add(call, Moment::from_instant(now), duration);
         }
     }
 }

@@ -32,7 +32,7 @@ impl DaemonDataPlane {
         let address = self.manager.address_of(cluster, node).ok_or_else(|| {
             DataPlaneError::Failed(format!("node {} of cluster {cluster} has no TCP address", node.0))
         })?;
-        Ok(PlacedNode { node, address: *address.ip(), is_well: true, is_here: true })
+        Ok(PlacedNode { node, address: *address.ip(), is_healthy: true, is_local: true })
     }
 }
 
@@ -42,7 +42,7 @@ impl DataPlane for DaemonDataPlane {
         Some(status.nodes.iter().map(describe_node).collect())
     }
 
-    fn is_unserved(&self, cluster: &str) -> bool {
+    fn is_unavailable(&self, cluster: &str) -> bool {
         self.manager.problem_of(&Part::Cluster(cluster.to_owned())).is_some()
     }
 
@@ -128,7 +128,7 @@ impl DataPlane for DaemonDataPlane {
         self.manager.back_up(cluster, reason).map_err(failed)
     }
 
-    fn images(&self) -> Vec<Arc<BackupInfo>> {
+    fn archives(&self) -> Vec<Arc<BackupInfo>> {
         self.backups().list(None)
     }
 
@@ -136,24 +136,24 @@ impl DataPlane for DaemonDataPlane {
         self.backups().certificate_in(archive).map_err(failed)
     }
 
-    fn copy_image(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError> {
+    fn copy_archive(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError> {
         self.backups().copy_for(id, origin).map_err(failed)
     }
 
-    fn delete_image(&self, id: &str, at: u64) -> Result<BackupInfo, DataPlaneError> {
+    fn delete_archive(&self, id: &str, at: u64) -> Result<BackupInfo, DataPlaneError> {
         self.backups().delete_at(id, at).map_err(failed)
     }
 
-    fn undelete_image(&self, id: &str) -> Result<BackupInfo, DataPlaneError> {
+    fn undelete_archive(&self, id: &str) -> Result<BackupInfo, DataPlaneError> {
         self.backups().undelete(id).map_err(failed)
     }
 
-    fn keep_image(&self, id: &str, forever: bool) -> Result<BackupInfo, DataPlaneError> {
+    fn keep_archive(&self, id: &str, forever: bool) -> Result<BackupInfo, DataPlaneError> {
         self.backups().keep(id, forever).map_err(failed)
     }
 
-    fn govern(&self, clusters: &[String]) {
-        self.backups().leave(clusters);
+    fn manage_retention(&self, clusters: &[String]) {
+        self.backups().delegate_retention(clusters);
     }
 }
 
@@ -161,13 +161,13 @@ fn describe_node(node: &NodeStatus) -> PlacedNode {
     PlacedNode {
         node: node.node,
         address: node.address.map_or(Ipv4Addr::UNSPECIFIED, |address| *address.ip()),
-        is_well: node.state == NodeState::Running && node.stale_records == 0,
-        is_here: node.machine.is_none(),
+        is_healthy: node.state == NodeState::Running && node.stale_records == 0,
+        is_local: node.machine.is_none(),
     }
 }
 
 fn rejected(error: impl std::error::Error) -> DataPlaneError {
-    DataPlaneError::Refused(error.to_string())
+    DataPlaneError::Rejected(error.to_string())
 }
 
 fn failed(error: impl std::error::Error) -> DataPlaneError {

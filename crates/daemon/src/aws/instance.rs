@@ -168,9 +168,9 @@ impl RunningApis {
         };
 
         let stand_in = match api {
-            AwsApi::CloudHsm => strongroom_aws_cloudhsm::unserved,
-            AwsApi::Kms => strongroom_aws_kms::unserved,
-            AwsApi::PrivateCa => strongroom_aws_private_ca::unserved,
+            AwsApi::CloudHsm => strongroom_aws_cloudhsm::unavailable,
+            AwsApi::Kms => strongroom_aws_kms::unavailable,
+            AwsApi::PrivateCa => strongroom_aws_private_ca::unavailable,
         };
         self.handlers.push(stand_in(problem.to_string()));
         self.problems.push((api, Arc::new(problem)));

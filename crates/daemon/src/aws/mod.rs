@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use strongroom_aws::HostedService;
-use strongroom_daemon_backups::{ApiExport, RecordSource};
+use strongroom_daemon_backups::{self as backups, ApiExport, RecordSource};
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
 use strongroom_store::{Export, RecordsError};
@@ -149,8 +149,8 @@ impl Aws {
 }
 
 impl RecordSource for Aws {
-    fn records(&self, api: AwsApi) -> Result<Option<ApiExport>, String> {
-        let export = self.export(api).map_err(|error| error.to_string())?;
+    fn records(&self, api: AwsApi) -> Result<Option<ApiExport>, backups::ExportError> {
+        let export = self.export(api).map_err(|error| backups::ExportError { reason: error.to_string() })?;
         Ok(export.map(|export| ApiExport { export, kinds: record_kinds(api) }))
     }
 

@@ -1,6 +1,6 @@
 //! Creates the KMS keys that a seed file declares.
 
-use strongroom_aws::Caller;
+use strongroom_aws::{AccountIdError, Caller, TextError};
 use strongroom_aws_kms::{Seed, SeedError};
 use strongroom_daemon_control::{SeedKms, SeededKms};
 
@@ -16,9 +16,9 @@ pub(crate) enum SeedingError {
     #[error("the daemon doesn't serve KMS: `strongroom status` says why")]
     NotServed,
     #[error("{0}: correct AWS_REGION or AWS_DEFAULT_REGION")]
-    Region(String),
+    Region(TextError),
     #[error("{0}: correct AWS_ACCESS_KEY_ID")]
-    Account(String),
+    Account(AccountIdError),
     #[error(transparent)]
     Seed(#[from] SeedError),
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use strongroom_aws::hsm::{Hsm, LazyHsm};
+use strongroom_aws::hsm::{self, Hsm, LazyHsm};
 use strongroom_aws_kms::KMS_USER;
 use strongroom_aws_private_ca::CA_USER;
 use strongroom_client::{ClusterConfig, Endpoint, Tls, TlsFiles};
@@ -66,7 +66,7 @@ impl ServiceCluster {
 
         let opener = Arc::clone(manager);
         let connect = move || {
-            let config = self.open(&opener, &password).map_err(|error| error.to_string())?;
+            let config = self.open(&opener, &password).map_err(hsm::ConnectError::new)?;
             Ok(Hsm::new(config, self.user(), password.clone()))
         };
         let hsm = LazyHsm::new(connect, user_epoch(manager, self.name, self.user()));

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde::Deserialize;
-use strongroom_aws::hsm::{Hsm, LazyHsm};
-use strongroom_aws::{ApiConfig, Credential, Secret};
+use strongroom_aws::hsm::{ConnectError, Hsm, LazyHsm};
+use strongroom_aws::{ApiConfig, ConfigError, Credential, Secret};
 use strongroom_aws_kms::XksServer;
 use strongroom_client::{ClusterConfig, Endpoint};
 use strongroom_http::{Limits, Server, Tls};
@@ -54,9 +54,9 @@ pub struct XksError {
 enum Cause {
     #[error("it needs credentials: add [[xks.credentials]] with access_key and secret_key")]
     NoCredentials,
-    /// The address or the credentials are invalid. The message comes from [`ApiConfig::problem`].
+    /// The address or the credentials are invalid.
     #[error("{0}")]
-    Api(String),
+    Api(ConfigError),
     #[error(transparent)]
     Tls(TlsError),
     #[error(transparent)]
@@ -86,9 +86,7 @@ impl XksConfig {
             return Err(Cause::NoCredentials);
         }
         let api = ApiConfig { listen, credentials: self.credentials, ..ApiConfig::default() };
-        if let Some(problem) = api.problem() {
-            return Err(Cause::Api(problem));
-        }
+        api.validate().map_err(Cause::Api)?;
 
         let pair = Pair::read(&self.certificate, &self.private_key).map_err(Cause::Tls)?;
         manager.service_certificates().add_xks_proxy(&self.certificate);
@@ -113,7 +111,8 @@ fn lazy_hsm(manager: &Arc<ClusterManager>, cluster: String, user: UserName, pass
 
     LazyHsm::new(
         move || {
-            let status = manager.status_of(&cluster).ok_or("the cluster doesn't exist")?;
+            let status =
+                manager.status_of(&cluster).ok_or_else(|| ConnectError::new("the cluster doesn't exist"))?;
             let sockets = status.nodes.iter().map(|node| Endpoint::Unix(node.socket.clone())).collect();
             Ok(Hsm::new(ClusterConfig::new(&cluster, sockets), user.clone(), password.clone()))
         },

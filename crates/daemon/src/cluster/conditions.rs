@@ -54,7 +54,7 @@ impl ClusterService {
     /// Adds marks to the timeline for the changes of nodes and the slow commits that aren't marked yet.
     pub(crate) fn update_timeline(&self) {
         self.conditions();
-        self.interceptor.forget_lost(Moment::now());
+        self.interceptor.evict_lost_nodes(Moment::now());
 
         for commit in self.cluster.take_slow_commits() {
             self.mark_slow_commit(&commit);
@@ -75,7 +75,7 @@ impl ClusterService {
         };
 
         let mark = Mark::new(MarkKind::Commit, text).because(cause);
-        self.interceptor.timeline.mark_again(mark, Moment::of(commit.begun));
+        self.interceptor.timeline.mark_again(mark, Moment::from_instant(commit.begun));
     }
 
     /// Compares the nodes with their recorded conditions, and marks each change in the timeline. `cause`
@@ -111,7 +111,7 @@ impl ClusterService {
         for node in previous.into_keys() {
             self.mark_node(node, MarkKind::Stop, "was removed", None, now);
         }
-        self.interceptor.timeline.note_answering(conditions.values().any(|node| node.is_counted), now);
+        self.interceptor.timeline.record_availability(conditions.values().any(|node| node.is_counted), now);
     }
 
     fn mark_node(&self, node: NodeId, kind: MarkKind, change: &str, cause: Option<String>, now: Moment) {
@@ -152,7 +152,8 @@ impl ClusterService {
     }
 
     fn hangs(&self, node: NodeId) -> bool {
-        let injected = self.node_entries.lock().get(&node).and_then(|entry| entry.interceptor.faults.now());
+        let injected =
+            self.node_entries.lock().get(&node).and_then(|entry| entry.interceptor.faults.current());
         injected.is_some_and(|injected| injected.hangs)
     }
 

@@ -7,7 +7,7 @@ use strongroom_daemon_listener::{
     ClusterInterceptor, InjectedFaults, Interceptor, MAX_DELAY_MS, RunningPlan,
 };
 use strongroom_model::{HsmType, NodeId};
-use strongroom_monitor::OperationFigures;
+use strongroom_monitor::OperationMetrics;
 
 use super::conditions::{DISCONNECTED, STOPPED};
 use super::{ClusterService, NodeEntry, ServiceError};
@@ -176,7 +176,7 @@ impl ClusterService {
     }
 
     /// Returns the statistics of a node, keyed by operation name.
-    pub(crate) fn statistics(&self, id: NodeId) -> BTreeMap<&'static str, OperationFigures> {
+    pub(crate) fn statistics(&self, id: NodeId) -> BTreeMap<&'static str, OperationMetrics> {
         let node_entries = self.node_entries.lock();
         let statistics = node_entries.get(&id).map(|node_entry| node_entry.interceptor.statistics.read());
         statistics.unwrap_or_default()
@@ -191,13 +191,14 @@ impl ClusterService {
     pub(crate) fn active_faults(&self) -> u64 {
         let in_nodes: usize =
             self.node_entries.lock().values().map(|entry| entry.fault_descriptions().len()).sum();
-        let in_plan = self.interceptor.plan.read().as_ref().map_or(0, |plan| plan.judge.plan().faults.len());
+        let in_plan =
+            self.interceptor.plan.read().as_ref().map_or(0, |plan| plan.evaluator.plan().faults.len());
         (in_nodes + in_plan) as u64
     }
 
     /// Returns the injected delay of a node's responses, in milliseconds.
     pub(crate) fn delay_ms(&self, id: NodeId) -> u32 {
-        let injected = self.node_entries.lock().get(&id).and_then(|entry| entry.interceptor.faults.now());
+        let injected = self.node_entries.lock().get(&id).and_then(|entry| entry.interceptor.faults.current());
         injected.map_or(0, |injected| injected.delay_ms)
     }
 
@@ -225,9 +226,9 @@ impl ClusterService {
 
     /// Returns the state of a plan, whether the plan is active, suspended or over.
     pub(crate) fn status_of_plan(&self, plan: &RunningPlan) -> FaultPlanStatus {
-        let mut problems = plan.judge.problems();
+        let mut problems = plan.evaluator.problems();
         if strongroom_model::is_service_cluster(self.cluster.name()) {
-            problems.extend(plan.judge.lines_that_need_calls().map(|line| {
+            problems.extend(plan.evaluator.lines_that_need_calls().map(|line| {
                 format!(
                     "the fault in line {line} waits for a PKCS#11 call, and the AWS API makes none: name an AWS \
                      call, such as `function = \"kms:Sign\"`, or use an event without a condition, such as `stop = \"all\"`"
@@ -237,8 +238,8 @@ impl ClusterService {
 
         FaultPlanStatus {
             source: Some(plan.source.clone()),
-            age_ms: u64::try_from(plan.now().as_millis()).unwrap_or(u64::MAX),
-            faults: plan.judge.status(),
+            age_ms: u64::try_from(plan.elapsed().as_millis()).unwrap_or(u64::MAX),
+            faults: plan.evaluator.status(),
             problems,
         }
     }
@@ -260,7 +261,7 @@ impl NodeEntry {
         if self.is_disconnected {
             descriptions.push(DISCONNECTED.to_owned());
         }
-        if let Some(injected) = self.interceptor.faults.now() {
+        if let Some(injected) = self.interceptor.faults.current() {
             descriptions.extend(injected.describe());
         }
         descriptions

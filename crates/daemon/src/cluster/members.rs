@@ -138,7 +138,7 @@ impl ClusterService {
 
     /// Shuts down the local nodes that another machine has removed from the cluster.
     pub(crate) fn shut_down_removed_nodes(&self) {
-        for id in self.cluster.forget_removed() {
+        for id in self.cluster.drop_removed_nodes() {
             // The node is disconnected, so its clients have already switched to other nodes.
             if let Some(connections) = self.stop_listening(id) {
                 connections.sever();

@@ -252,7 +252,7 @@ impl ClusterService {
         }
 
         // Of the machines that share the cluster, only the one that claims the backup creates it.
-        if let Some(reason) = backups.due(&self.cluster, now)
+        if let Some(reason) = backups.reason_to_back_up(&self.cluster, now)
             && self.cluster.claim_backup(now, BACKUP_CLAIM_SECONDS)?
         {
             self.create_backup(backups, reason)?;
@@ -332,7 +332,7 @@ impl ClusterService {
     }
 
     fn create_backup(&self, backups: &Backups, reason: BackupReason) -> Result<BackupInfo, ServiceError> {
-        let backup = backups.make(&self.cluster, reason)?;
+        let backup = backups.create(&self.cluster, reason)?;
         self.mark_backup(&backup);
         Ok(backup)
     }
@@ -397,7 +397,7 @@ impl ClusterService {
         let address = self.address(id);
         let mut faults = node_entry.fault_descriptions();
         if let Some(address) = address
-            && running.is_some_and(|running| running.listener.lacks_tls())
+            && running.is_some_and(|running| running.listener.is_local_only())
         {
             faults.push(format!("can't listen on {address}: {}", port_in_use_hint(id)));
         }

@@ -69,8 +69,8 @@ impl ClusterService {
         }
 
         // The logs of stopped nodes are still open, and Windows can't move a directory with an open file.
-        self.logs.settle();
-        self.logs.forget(self.cluster.name(), false);
+        self.logs.sync();
+        self.logs.remove_cluster(self.cluster.name(), false);
         Ok(())
     }
 

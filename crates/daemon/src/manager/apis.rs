@@ -55,7 +55,7 @@ pub enum RestartError {
 impl ClusterManager {
     /// Connects the AWS APIs to the manager, and includes their records in backups.
     pub(crate) fn register_apis(&self, apis: Weak<dyn ApiHost>) {
-        self.backups.include(apis.clone());
+        self.backups.set_record_source(apis.clone());
         let _ = self.apis.set(apis);
     }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use strongroom_daemon_control::{BackupInfo, ObjectSummary, RecordedCalls, UnservedCluster};
+use strongroom_daemon_control::{BackupInfo, ObjectSummary, RecordedCalls, UnavailableCluster};
 use strongroom_daemon_home::Home;
 use strongroom_daemon_listener::SharedState;
 use strongroom_model::Handle;
@@ -131,7 +131,7 @@ impl ClusterManager {
         self.clusters.all()
     }
 
-    pub(crate) fn unavailable_clusters(&self) -> Vec<UnservedCluster> {
+    pub(crate) fn unavailable_clusters(&self) -> Vec<UnavailableCluster> {
         self.clusters.unavailable_clusters()
     }
 

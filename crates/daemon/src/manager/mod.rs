@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
 use strongroom_client::{ClusterConfig, Config};
-use strongroom_cluster::{Cluster, ClusterError, CreateOptions, Image, RestoreOptions, SystemClock};
+use strongroom_cluster::{Archive, Cluster, ClusterError, CreateOptions, RestoreOptions, SystemClock};
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::{ChainKey, Logs, OwnerAction};
 use strongroom_daemon_backups::{Backups, wiping_stack};
@@ -217,7 +217,7 @@ impl ClusterManager {
     pub(crate) fn restore_and_serve(
         &self,
         reservation: NameReservation<'_>,
-        archive: &mut Image,
+        archive: &mut Archive,
         index: usize,
         options: &RestoreOptions,
     ) -> Result<ClusterStatus, ManagerError> {
@@ -299,7 +299,7 @@ impl ClusterManager {
 
     /// Returns whether the home directory still exists, and is still the one that this daemon has locked.
     pub(crate) fn has_home(&self) -> bool {
-        self.home.is_still(&self.lock)
+        self.home.is_same_as_locked(&self.lock)
     }
 
     /// Returns whether the daemon hashes passwords at the lowest cost.
@@ -332,7 +332,7 @@ impl ClusterManager {
 
     /// Returns the key that verifies the audit logs.
     pub(crate) fn audit_key(&self) -> ChainKey {
-        ChainKey::of(self.keys().first_root())
+        ChainKey::derive(self.keys().first_root())
     }
 
     /// Returns the last record of each audit log.
@@ -371,7 +371,7 @@ impl ClusterManager {
 
         // Stop following the list of backups, so that other machines no longer wait for this machine.
         drop(self.backup_follower.lock().take());
-        self.logs.settle();
+        self.logs.sync();
         self.update_inventory();
     }
 }

@@ -8,7 +8,7 @@ use strongroom_cluster::SystemClock;
 use strongroom_daemon_home::files::FileError;
 use strongroom_daemon_home::{AwsApi, Home, HomeError, KeyRing, RootKeys, files};
 use strongroom_node::Clock;
-use strongroom_os::files::{PRIVATE_FOLDER, create_folder, create_folders, remove_tree, rename};
+use strongroom_os::files::{PRIVATE_DIRECTORY, create_directories, create_directory, remove_tree, rename};
 
 /// A directory for files that were moved out of the way. It has the layout of a home directory, and contains
 /// the root keys that the files need, unless those keys are stored outside the home directory.
@@ -43,7 +43,7 @@ impl Quarantine {
 
         let target = self.directory.path().join(&relative);
         let parent = target.parent().expect("the target is in the folder");
-        create_folders(parent, PRIVATE_FOLDER)?;
+        create_directories(parent, PRIVATE_DIRECTORY)?;
 
         match files::rename(&path, &target) {
             Ok(()) => self.moved.push(relative),
@@ -118,7 +118,7 @@ impl Quarantine {
 
 /// Creates a directory in `parent` that is named after the current time, or else after the next free number.
 fn create_numbered_directory(parent: &Path) -> io::Result<PathBuf> {
-    if let Err(error) = create_folder(parent, PRIVATE_FOLDER)
+    if let Err(error) = create_directory(parent, PRIVATE_DIRECTORY)
         && error.kind() != ErrorKind::AlreadyExists
     {
         return Err(error);
@@ -127,7 +127,7 @@ fn create_numbered_directory(parent: &Path) -> io::Result<PathBuf> {
     let mut number = SystemClock.now();
     loop {
         let directory = parent.join(number.to_string());
-        match create_folder(&directory, PRIVATE_FOLDER) {
+        match create_directory(&directory, PRIVATE_DIRECTORY) {
             Ok(()) => return Ok(directory),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
             Err(error) => return Err(error),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
-use strongroom_daemon_control::UnservedCluster;
+use strongroom_daemon_control::UnavailableCluster;
 use strongroom_os::places::{is_device_name, is_same_name};
 
 use crate::cluster::ClusterService;
@@ -62,9 +62,9 @@ impl Registry {
     }
 
     /// Returns the clusters that can't be served.
-    pub(crate) fn unavailable_clusters(&self) -> Vec<UnservedCluster> {
+    pub(crate) fn unavailable_clusters(&self) -> Vec<UnavailableCluster> {
         let problems = self.problems().into_iter();
-        problems.map(|(name, problem)| UnservedCluster { name, problem: problem.to_string() }).collect()
+        problems.map(|(name, problem)| UnavailableCluster { name, problem: problem.to_string() }).collect()
     }
 
     /// Returns the error of each unavailable cluster, by name.

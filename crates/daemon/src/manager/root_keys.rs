@@ -200,7 +200,7 @@ impl ClusterManager {
             }
         };
         key_files.saved = Some(saved.clone());
-        Err(OtherKeysError::NeedsRestart { former: saved }.into())
+        Err(OtherKeysError::NeedsRestart { previous: saved }.into())
     }
 
     /// Quarantines the key files that a user has copied in, and writes the daemon's own keys again.
@@ -260,7 +260,7 @@ impl ClusterManager {
         }
 
         self.logs.switch_root_keys(keys.first_root());
-        self.backups.forget_all();
+        self.backups.clear();
         self.use_keys(keys);
         tracing::info!(
             "the home directory has the root keys of a backup now; the former ones are in {}",

@@ -81,7 +81,7 @@ impl UnavailableError {
         let hint = match error {
             OpenError::Unreadable { error, .. } => match error {
                 ClusterError::Store(error) => return Self::store(part, error, backups),
-                ClusterError::Damaged { .. } | ClusterError::WornOut { .. } => RecoveryHint::Restore,
+                ClusterError::Damaged { .. } | ClusterError::StartsExhausted { .. } => RecoveryHint::Restore,
                 // There was no space for the commit that records the cluster's start.
                 ClusterError::Other(error) if error.code == ReturnCode::DEVICE_MEMORY => RecoveryHint::Retry,
                 _ => RecoveryHint::InCause,

@@ -9,8 +9,9 @@ use strongroom_cluster::Cluster;
 use strongroom_model::{
     AttributeType, Handle, KeyType, MechanismType, ObjectClass, Role, UserName, Value, hex,
 };
-use strongroom_monitor::{Search, SourceError, short};
+use strongroom_monitor::{Search, SourceError};
 use strongroom_node::{StoredObject, UserOverview};
+use strongroom_text::abbreviate;
 
 /// The maximum number of bytes of a label that a search reads, and that a key's page shows.
 const MAX_LABEL: usize = 40_000;
@@ -51,11 +52,11 @@ pub(super) fn objects(
     let listed = found.iter().take(limit).map(|(handle, object)| {
         json!({
             "handle": handle.reference(),
-            "label": short(&object.label(MAX_LABEL)),
+            "label": abbreviate(&object.label(MAX_LABEL)),
             "id": id(object),
             "kind": kind(object),
             "owner": object.owner.as_ref().map(UserName::as_str),
-            "is_shared": !object.terms.share_with.is_empty(),
+            "is_shared": !object.acl.share_with.is_empty(),
         })
     });
     json!({ "objects": listed.collect::<Vec<_>>(), "more": found.len() > limit })
@@ -69,7 +70,7 @@ fn read_batch(cluster: &Cluster, after: Option<Handle>) -> Vec<(Handle, Arc<Stor
 }
 
 fn is_accessible_to(object: &StoredObject, user: &str) -> bool {
-    object.owner.iter().chain(&object.terms.share_with).any(|name| name.as_str() == user)
+    object.owner.iter().chain(&object.acl.share_with).any(|name| name.as_str() == user)
 }
 
 fn id(object: &StoredObject) -> Option<Json> {
@@ -96,8 +97,8 @@ pub(super) fn object(cluster: &Cluster, handle: Handle) -> Result<Json, SourceEr
         "label": object.label(MAX_LABEL),
         "kind": kind(&object),
         "owner": object.owner.as_ref().map(UserName::as_str),
-        "shared_with": object.terms.share_with.iter().map(UserName::as_str).collect::<Vec<_>>(),
-        "quorum": { "use": object.terms.use_quorum, "manage": object.terms.manage_quorum },
+        "shared_with": object.acl.share_with.iter().map(UserName::as_str).collect::<Vec<_>>(),
+        "quorum": { "use": object.acl.use_quorum, "manage": object.acl.manage_quorum },
         "attributes": attributes.collect::<Vec<_>>(),
     }))
 }
@@ -113,7 +114,7 @@ pub(super) fn users(cluster: &Cluster) -> Json {
             if let Some(count) = object.owner.as_ref().and_then(|owner| counts.get_mut(owner)) {
                 count.owned += 1;
             }
-            for name in &object.terms.share_with {
+            for name in &object.acl.share_with {
                 if let Some(count) = counts.get_mut(name) {
                     count.shared += 1;
                 }
@@ -190,8 +191,8 @@ fn attribute_value(attribute: AttributeType, value: &Value) -> Option<Json> {
         (_, Value::Bool(value)) => (*value).into(),
         (_, Value::Ulong(number)) => (*number).into(),
         (_, Value::Bytes(bytes)) if bytes.is_empty() => return None,
-        (AttributeType::UNIQUE_ID, Value::Bytes(text)) => short(&String::from_utf8_lossy(text)).into(),
-        (_, Value::Bytes(bytes)) => short(&format!("0x{}", hex(bytes))).into(),
+        (AttributeType::UNIQUE_ID, Value::Bytes(text)) => abbreviate(&String::from_utf8_lossy(text)).into(),
+        (_, Value::Bytes(bytes)) => abbreviate(&format!("0x{}", hex(bytes))).into(),
         (_, Value::Mechanisms(mechanisms)) if mechanisms.is_empty() => return None,
         (_, Value::Mechanisms(mechanisms)) => {
             let names =

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use strongroom_aws::CallCount;
 use strongroom_aws::trail::Trail;
 use strongroom_daemon_audit as audit;
-use strongroom_daemon_control::{BackupInfo, BackupState, ClusterTroubles, NodeState, NodeStatus, Severity};
+use strongroom_daemon_control::{BackupInfo, BackupState, ClusterProblems, NodeState, NodeStatus, Severity};
 use strongroom_monitor::{
-    AwsCallFigures, CertificateFigures, ClientFigures, ClusterFigures, Figures, NodeFigures, TroubleFigures,
+    AwsCallMetrics, CertificateMetrics, ClientMetrics, ClusterMetrics, DaemonMetrics, NodeMetrics,
+    ProblemCounts,
 };
 use strongroom_node::state::Replica;
 use strongroom_node::{Node, Occupancy};
@@ -19,7 +20,7 @@ use crate::manager::ClusterManager;
 use crate::manager::certificates::expiry::{self, Expiry};
 
 /// Returns the current metrics of the daemon and all its clusters.
-pub(super) fn collect(manager: &ClusterManager, problems: &[ClusterTroubles]) -> Figures {
+pub(super) fn collect(manager: &ClusterManager, problems: &[ClusterProblems]) -> DaemonMetrics {
     let unavailable: Vec<_> =
         manager.unavailable_clusters().into_iter().map(|cluster| cluster.name).collect();
     let mut clusters: Vec<_> =
@@ -31,38 +32,38 @@ pub(super) fn collect(manager: &ClusterManager, problems: &[ClusterTroubles]) ->
     clusters.extend(token_metrics::collect(manager.home()));
     let aws_calls = aws_call_metrics(manager);
 
-    Figures {
+    DaemonMetrics {
         clusters,
-        unserved: unavailable,
+        unavailable,
         certificates: certificate_metrics(certificates::daemon_expiries(manager)),
-        troubles: problems.iter().map(problem_metrics).collect(),
+        problems: problems.iter().map(problem_metrics).collect(),
         free_bytes: Space::query(manager.home().path()).map(|space| space.free),
         aws_calls,
         lost_trail_records: Trail::at(&manager.home().trail()).lost(),
     }
 }
 
-fn aws_call_metrics(manager: &ClusterManager) -> Vec<AwsCallFigures> {
+fn aws_call_metrics(manager: &ClusterManager) -> Vec<AwsCallMetrics> {
     let mut metrics = Vec::new();
     for api in manager.hosted_services() {
         for CallCount { operation, error, count } in api.calls().iter().flat_map(|calls| calls.totals()) {
-            metrics.push(AwsCallFigures { service: api.api().name, operation, error, count });
+            metrics.push(AwsCallMetrics { service: api.api().name, operation, error, count });
         }
     }
     metrics
 }
 
 /// Counts problems by severity. Also returns the cluster's name, or `None` for the daemon's own problems.
-fn problem_metrics(problems: &ClusterTroubles) -> (Option<String>, TroubleFigures) {
+fn problem_metrics(problems: &ClusterProblems) -> (Option<String>, ProblemCounts) {
     let count =
         |severity| problems.troubles.iter().filter(|problem| problem.severity == severity).count() as u64;
     let cluster = if problems.is_of_daemon() { None } else { Some(problems.name.clone()) };
 
-    (cluster, TroubleFigures { bad: count(Severity::Bad), warnings: count(Severity::Warning) })
+    (cluster, ProblemCounts { bad: count(Severity::Bad), warnings: count(Severity::Warning) })
 }
 
 /// Returns the current metrics of a cluster and its nodes.
-pub(super) fn cluster_metrics(manager: &ClusterManager, service: &ClusterService) -> ClusterFigures {
+pub(super) fn cluster_metrics(manager: &ClusterManager, service: &ClusterService) -> ClusterMetrics {
     let status = service.status();
     let conditions = service.conditions();
     let backups = manager.backups_of(&status.name);
@@ -72,9 +73,9 @@ pub(super) fn cluster_metrics(manager: &ClusterManager, service: &ClusterService
     let interval = manager.backup_interval();
     let has_scheduled_backups = interval > 0 && status.initialized;
 
-    ClusterFigures {
+    ClusterMetrics {
         failed_logins: clients.failed_login_count(),
-        refused_clients: clients.refusal_count(),
+        refused_clients: clients.rejection_count(),
         protocols: clients.by_protocol(),
         commits: status.revision,
         objects: status.objects,
@@ -100,18 +101,18 @@ pub(super) fn last_backup(backups: &[Arc<BackupInfo>]) -> Option<u64> {
     backups.iter().rfind(|backup| backup.state != BackupState::Damaged).map(|backup| backup.created)
 }
 
-fn node_metrics(service: &ClusterService, status: &NodeStatus, condition: Option<&Condition>) -> NodeFigures {
+fn node_metrics(service: &ClusterService, status: &NodeStatus, condition: Option<&Condition>) -> NodeMetrics {
     let running = service.cluster().nodes().into_iter().find(|node| node.id() == status.node);
     let Occupancy { clients, logins, sessions_with_state, session_objects, operations } =
         running.as_deref().map(Node::occupancy).unwrap_or_default();
 
     // The clients of a node on another machine are unknown here.
     let is_local = status.machine.is_none();
-    NodeFigures {
+    NodeMetrics {
         node: status.node.0,
         is_up: condition.map_or(status.state, |condition| condition.state) == NodeState::Running,
         connections: status.connections,
-        clients: is_local.then_some(ClientFigures {
+        clients: is_local.then_some(ClientMetrics {
             processes: clients as u64,
             logins: logins as u64,
             sessions_with_state: sessions_with_state as u64,
@@ -122,9 +123,9 @@ fn node_metrics(service: &ClusterService, status: &NodeStatus, condition: Option
     }
 }
 
-fn certificate_metrics(expiries: Vec<Expiry>) -> Vec<CertificateFigures> {
+fn certificate_metrics(expiries: Vec<Expiry>) -> Vec<CertificateMetrics> {
     expiries
         .into_iter()
-        .map(|Expiry { kind, id, end, .. }| CertificateFigures { kind: kind.name(), id, end })
+        .map(|Expiry { kind, id, end, .. }| CertificateMetrics { kind: kind.name(), id, end })
         .collect()
 }

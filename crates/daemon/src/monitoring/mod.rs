@@ -18,10 +18,10 @@ use std::{fs, io};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use strongroom_crypto::random;
-use strongroom_daemon_control::{CallOrigin, ClusterTroubles, FailedCall, MonitorStatus, RequestError};
+use strongroom_daemon_control::{CallOrigin, ClusterProblems, FailedCall, MonitorStatus, RequestError};
 use strongroom_daemon_home::files;
 use strongroom_model::hex;
-use strongroom_monitor::{Console, Mark, MarkKind, Metrics, Moment};
+use strongroom_monitor::{Console, Mark, MarkKind, MetricsServer, Moment};
 
 use self::source::ManagerSource;
 use crate::manager::{ClusterManager, ManagerError};
@@ -81,7 +81,7 @@ pub(crate) struct Monitors {
     manager: Arc<ClusterManager>,
     source: Arc<ManagerSource>,
     console: Mutex<Option<RunningConsole>>,
-    metrics: Mutex<Option<Metrics>>,
+    metrics: Mutex<Option<MetricsServer>>,
 }
 
 struct RunningConsole {
@@ -110,7 +110,7 @@ impl Monitors {
     }
 
     /// Returns the problems of the daemon and of each cluster, whether or not the console is running.
-    pub(crate) fn problems(&self) -> Vec<ClusterTroubles> {
+    pub(crate) fn problems(&self) -> Vec<ClusterProblems> {
         problems::problems(&self.manager, &self.source.consistency)
     }
 
@@ -160,7 +160,7 @@ impl Monitors {
         if let Some(address) = metrics
             && running_metrics.is_none()
         {
-            let started = Metrics::start(address, self.source.clone())
+            let started = MetricsServer::start(address, self.source.clone())
                 .map_err(|error| MonitorError::Listen { server: "the server for metrics", address, error })?;
             *running_metrics = Some(started);
         }
@@ -170,7 +170,7 @@ impl Monitors {
             console: running_console
                 .as_ref()
                 .map(|running| (running.server.local_addr(), running.token.clone())),
-            metrics: running_metrics.as_ref().map(Metrics::local_addr),
+            metrics: running_metrics.as_ref().map(MetricsServer::local_addr),
         })
     }
 

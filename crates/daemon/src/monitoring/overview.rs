@@ -1,8 +1,8 @@
 //! Builds the JSON for the console's overview: the daemon, its clusters and their problems.
 
 use serde_json::{Value, json};
-use strongroom_daemon_control::{About, ClusterTroubles, NodeState, NodeStatus, Trouble};
-use strongroom_monitor::{Moment, Recent, Totals};
+use strongroom_daemon_control::{About, ClusterProblems, NodeState, NodeStatus, Problem};
+use strongroom_monitor::{Moment, RecentTotals, Totals};
 
 use super::metrics::last_backup;
 use crate::cluster::{ClusterService, Condition};
@@ -10,7 +10,7 @@ use crate::manager::ClusterManager;
 
 /// Describes the daemon and each cluster. `problems` has an entry for each of them, and determines their
 /// order.
-pub(super) fn describe(manager: &ClusterManager, problems: &[ClusterTroubles]) -> Value {
+pub(super) fn describe(manager: &ClusterManager, problems: &[ClusterProblems]) -> Value {
     let shared_state = manager.shared_state();
     let now = Moment::now();
     let epoch = shared_state.clock.epoch();
@@ -43,7 +43,7 @@ pub(super) fn describe(manager: &ClusterManager, problems: &[ClusterTroubles]) -
     })
 }
 
-fn describe_cluster(manager: &ClusterManager, problems: &ClusterTroubles, now: Moment) -> Value {
+fn describe_cluster(manager: &ClusterManager, problems: &ClusterProblems, now: Moment) -> Value {
     let mut entry = match manager.service(&problems.name) {
         Ok(service) => describe_served_cluster(manager, &service, now),
         Err(_) => json!({ "is_served": false, "objects": 0, "revision": 0, "faults": 0, "nodes": [] }),
@@ -77,7 +77,7 @@ fn describe_served_cluster(manager: &ClusterManager, service: &ClusterService, n
         "faults": service.active_faults(),
         "nodes": nodes.collect::<Vec<_>>(),
     });
-    if let Some(Recent { all, seconds, .. }) = &recent {
+    if let Some(RecentTotals { all, seconds, .. }) = &recent {
         add_rates(&mut entry, all, *seconds);
     }
     entry
@@ -88,7 +88,7 @@ fn describe_node(
     service: &ClusterService,
     node: &NodeStatus,
     condition: &Condition,
-    recent: Option<&Recent>,
+    recent: Option<&RecentTotals>,
 ) -> Value {
     let mut entry = json!({
         "node": node.node.0,
@@ -106,7 +106,7 @@ fn describe_node(
     });
 
     if condition.is_counted
-        && let Some(Recent { nodes, seconds, .. }) = recent
+        && let Some(RecentTotals { nodes, seconds, .. }) = recent
     {
         add_rates(&mut entry, nodes.get(&node.node).unwrap_or(&Totals::default()), *seconds);
     }
@@ -121,7 +121,7 @@ fn add_rates(entry: &mut Value, totals: &Totals, seconds: u64) {
     entry["p99"] = totals.percentile(0.99).into();
 }
 
-fn describe_problem(Trouble { severity, text, cause, since_ms, about }: &Trouble) -> Value {
+fn describe_problem(Problem { severity, text, cause, since_ms, about }: &Problem) -> Value {
     let about = match about {
         About::Cluster | About::Daemon | About::AwsCalls => json!({}),
         About::Nodes => json!({ "nodes": true }),

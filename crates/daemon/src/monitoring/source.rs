@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 use strongroom_daemon_control::Fault;
 use strongroom_daemon_listener::CONSOLE_PLAN;
 use strongroom_model::NodeId;
-use strongroom_monitor::{Action, Figures, Moment, Part, Source, SourceError, short};
+use strongroom_monitor::{Action, DaemonMetrics, Moment, Part, Source, SourceError};
 use strongroom_text::CommandTarget;
+use strongroom_text::abbreviate;
 
 use super::problems::problems;
 use super::{inventory, metrics, overview};
@@ -81,7 +82,7 @@ impl Source for ManagerSource {
         };
 
         result.map_err(|error| match error {
-            ManagerError::Plan(PlanError::Invalid(problem)) => SourceError::Mistake {
+            ManagerError::Plan(PlanError::Invalid(problem)) => SourceError::InvalidPlan {
                 message: problem.message,
                 line: problem.place.line,
                 column: problem.place.column,
@@ -90,8 +91,8 @@ impl Source for ManagerSource {
         })
     }
 
-    fn figures(&self) -> Figures {
-        let Some(manager) = self.manager.upgrade() else { return Figures::default() };
+    fn metrics(&self) -> DaemonMetrics {
+        let Some(manager) = self.manager.upgrade() else { return DaemonMetrics::default() };
         metrics::collect(&manager, &problems(&manager, &self.consistency))
     }
 }
@@ -114,10 +115,10 @@ fn describe_plan(manager: &ClusterManager, service: &ClusterService) -> Value {
     let plan = service.interceptor().plan.read().clone();
     let plan = plan.as_deref();
     json!({
-        "source": plan.map(|plan| short(&plan.origin())),
+        "source": plan.map(|plan| abbreviate(&plan.origin())),
         "text": plan.map(|plan| &plan.text),
         "loaded": plan.map(|plan| manager.shared_state().clock.epoch().time(plan.loaded())),
-        "faults": plan.map(|plan| plan.judge.status()).unwrap_or_default(),
+        "faults": plan.map(|plan| plan.evaluator.status()).unwrap_or_default(),
         "problems": service.plan_status().problems,
     })
 }

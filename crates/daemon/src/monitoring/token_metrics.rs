@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 use strongroom_daemon_control::{ControlRequest, Status, call};
 use strongroom_daemon_home::Home;
 use strongroom_daemon_home::files::PUBLIC;
-use strongroom_monitor::ClusterFigures;
+use strongroom_monitor::ClusterMetrics;
 use strongroom_os::files;
 use strongroom_softhsm_files::files::entries;
 use strongroom_softhsm_files::homes;
-use strongroom_wire::token_gate::{CLUSTER, RUN_FOLDER_PREFIX};
+use strongroom_wire::token_gate::{CLUSTER, RUN_DIRECTORY_PREFIX};
 
 use super::metrics::cluster_metrics;
 use crate::manager::ClusterManager;
@@ -34,7 +34,7 @@ struct Saved {
     /// The home directory of the token's daemon, whose name identifies the slot.
     home: PathBuf,
     #[serde(rename = "figures")]
-    metrics: ClusterFigures,
+    metrics: ClusterMetrics,
 }
 
 impl Exporter {
@@ -60,7 +60,7 @@ impl Exporter {
 }
 
 /// Returns the metrics of each token that the run's command has used.
-pub(super) fn collect(home: &Home) -> Vec<ClusterFigures> {
+pub(super) fn collect(home: &Home) -> Vec<ClusterMetrics> {
     let Some(directory) = entries(home.path()).into_iter().flatten().find(|path| is_run_directory(path))
     else {
         return Vec::new();
@@ -84,7 +84,7 @@ pub(super) fn collect(home: &Home) -> Vec<ClusterFigures> {
 }
 
 fn is_run_directory(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(RUN_FOLDER_PREFIX))
+    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(RUN_DIRECTORY_PREFIX))
 }
 
 /// Returns the saved metrics with their slots, oldest first.

@@ -1,7 +1,7 @@
 //! Restores the records of an AWS API from a backup archive.
 
 use strongroom_aws_private_ca::Restoration;
-use strongroom_cluster::{ClusterError, Image, SystemClock};
+use strongroom_cluster::{Archive, ClusterError, SystemClock};
 use strongroom_daemon_backups::wiping_stack;
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
@@ -21,7 +21,7 @@ impl Recovery<'_> {
     pub(super) fn restore_records(
         &self,
         api: AwsApi,
-        archive: &mut Image,
+        archive: &mut Archive,
         quarantine: &mut Quarantine,
     ) -> Result<(), RecoveryError> {
         let manager = self.manager;

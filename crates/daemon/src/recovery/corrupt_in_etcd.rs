@@ -20,7 +20,7 @@ impl Recovery<'_> {
         quarantine: &mut Quarantine,
     ) -> Result<(), RecoveryError> {
         let Some(stores) = self.manager.stores() else { return Ok(()) };
-        if !stores.look()?.clusters.iter().any(|other| other == name) {
+        if !stores.poll()?.clusters.iter().any(|other| other == name) {
             return Ok(());
         }
 

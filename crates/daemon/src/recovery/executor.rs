@@ -4,9 +4,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use strongroom_cluster::{Image, ImageCluster, RestoreOptions, SystemClock};
+use strongroom_cluster::{Archive, ArchivedCluster, RestoreOptions, SystemClock};
 use strongroom_daemon_audit::OwnerAction;
-use strongroom_daemon_backups::OpenedImage;
+use strongroom_daemon_backups::OpenedArchive;
 use strongroom_daemon_control::{Part, RestoreRequest, Restored, Selection};
 use strongroom_daemon_home::{AwsApi, Home, HomeError, ListedFile, files};
 use strongroom_model::{NodeId, is_managed_cluster};
@@ -28,7 +28,7 @@ use crate::manager::unavailable::{RecoveryHint, UnavailableError};
 struct Run<'a> {
     request: &'a RestoreRequest,
     plan: &'a Plan,
-    opened: &'a mut OpenedImage,
+    opened: &'a mut OpenedArchive,
     quarantine: Quarantine,
     /// The report for the user, to which the execution adds warnings.
     report: Restored,
@@ -48,7 +48,11 @@ pub(super) fn restore(manager: &ClusterManager, request: &RestoreRequest) -> Res
 }
 
 impl Recovery<'_> {
-    fn restore(&self, request: &RestoreRequest, mut opened: OpenedImage) -> Result<Restored, RecoveryError> {
+    fn restore(
+        &self,
+        request: &RestoreRequest,
+        mut opened: OpenedArchive,
+    ) -> Result<Restored, RecoveryError> {
         let manager = self.manager;
         let archive = ArchiveInfo::new(&opened, manager.is_own_key_ring(&opened.keys))?;
 
@@ -95,7 +99,7 @@ impl Recovery<'_> {
         &self,
         request: &RestoreRequest,
         plan: &Plan,
-        opened: &mut OpenedImage,
+        opened: &mut OpenedArchive,
         archive: &ArchiveInfo,
         home: &HomeState,
     ) -> Result<Restored, RecoveryError> {
@@ -149,7 +153,8 @@ impl Recovery<'_> {
         // The marker may still list parts of an earlier, interrupted restore. A restore of everything gives
         // up those clusters, because its backup may not have them. Incomplete API records stay marked, and so
         // unavailable.
-        let is_everything = request.selection == Selection::Everything && opened.image.installation.is_whole;
+        let is_everything =
+            request.selection == Selection::Everything && opened.archive.installation.is_whole;
         if is_everything {
             marker.parts.retain(|part| !matches!(part, Part::Cluster(_)));
         }
@@ -188,7 +193,7 @@ impl Recovery<'_> {
         run: &mut Run<'_>,
         mut reservations: Vec<NameReservation<'_>>,
     ) -> Result<(), RecoveryError> {
-        let Run { plan, opened: OpenedImage { image: archive, keys, .. }, quarantine, report, .. } = run;
+        let Run { plan, opened: OpenedArchive { archive, keys, .. }, quarantine, report, .. } = run;
         let manager = self.manager;
 
         match plan.keys {
@@ -272,7 +277,7 @@ impl Recovery<'_> {
 
     fn restore_cluster(
         &self,
-        archive: &mut Image,
+        archive: &mut Archive,
         ClusterStep { index, options, .. }: &ClusterStep,
         reservation: NameReservation<'_>,
         warnings: &mut Vec<String>,
@@ -292,7 +297,7 @@ impl Recovery<'_> {
     /// free.
     fn restore_addresses(
         &self,
-        cluster: &ImageCluster,
+        cluster: &ArchivedCluster,
         options: &RestoreOptions,
         warnings: &mut Vec<String>,
     ) -> Result<(), RecoveryError> {
@@ -379,7 +384,7 @@ fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), HomeError> {
 }
 
 /// Returns whether an archive has a file, and doesn't mark the file as incomplete.
-fn has_complete_file(archive: &Image, file: ListedFile) -> bool {
+fn has_complete_file(archive: &Archive, file: ListedFile) -> bool {
     let installation = &archive.installation;
     installation.file(file.name()).is_some() && !installation.missing.iter().any(|name| name == file.name())
 }

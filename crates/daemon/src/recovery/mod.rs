@@ -23,7 +23,7 @@ use std::sync::Arc;
 use parking_lot::MutexGuard;
 use strongroom_cluster::SystemClock;
 use strongroom_daemon_audit::OwnerAction;
-use strongroom_daemon_backups::OpenedImage;
+use strongroom_daemon_backups::OpenedArchive;
 use strongroom_daemon_control::{
     BackupCommand, BackupInfo, BackupReason, ControlResponse, RestoreRequest, Restored,
 };
@@ -116,7 +116,7 @@ fn audited(manager: &ClusterManager, info: BackupInfo, action: fn(String) -> Own
 /// [`RecoveryError`] if such a restore would be rejected.
 pub fn plan_for_new_home(
     home: &Home,
-    opened: &OpenedImage,
+    opened: &OpenedArchive,
     request: &RestoreRequest,
 ) -> Result<Restored, RecoveryError> {
     let archive = ArchiveInfo::new(opened, false)?;

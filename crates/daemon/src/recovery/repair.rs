@@ -175,7 +175,7 @@ impl Recovery<'_> {
         }
 
         manager.addresses.free_all(name);
-        manager.backups().note_deletion(name, manager.inventory().get().serial(name));
+        manager.backups().record_deletion(name, manager.inventory().get().serial(name));
         manager.remove_cluster_from_inventory(name);
         reservation.clear_unavailable();
         drop(reservation);

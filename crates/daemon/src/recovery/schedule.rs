@@ -51,8 +51,8 @@ pub(crate) fn maintain_archives(manager: &ClusterManager) {
         backups.copy_from_others();
 
         // Run every step even if one fails, and return the first error.
-        let moved = backups.move_out();
-        let checked = backups.check_images();
+        let moved = backups.move_to_bucket();
+        let checked = backups.check_archives();
         let swept = backups.sweep(manager.confirmed_time().now());
         Ok(moved.and(checked).and(swept)?)
     });

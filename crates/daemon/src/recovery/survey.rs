@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::sync::Arc;
 
-use strongroom_cluster::{ClusterError, ImageCluster, RestoreOptions, SystemClock};
-use strongroom_daemon_backups::{OpenedImage, lacking_parts};
+use strongroom_cluster::{ArchivedCluster, ClusterError, RestoreOptions, SystemClock};
+use strongroom_daemon_backups::{OpenedArchive, missing_parts};
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::{AwsApi, Home, KeyRing, ListedFile, SavedPasswords, files};
 use strongroom_formats::v2::Installation;
@@ -26,8 +26,8 @@ const CONFIG: ListedFile = ListedFile::DaemonConfig;
 
 impl ArchiveInfo {
     /// Describes an archive. Fails if a cluster in the archive has an invalid name or invalid nodes.
-    pub(super) fn new(opened: &OpenedImage, has_own_keys: bool) -> Result<Self, ClusterError> {
-        let archive = &opened.image;
+    pub(super) fn new(opened: &OpenedArchive, has_own_keys: bool) -> Result<Self, ClusterError> {
+        let archive = &opened.archive;
         let installation = &archive.installation;
         let apis =
             AwsApi::ALL.into_iter().filter_map(|api| Some((api, installation.api(api.name())?.has_data())));
@@ -42,7 +42,7 @@ impl ArchiveInfo {
             clusters: archive.clusters.iter().map(backed_up_cluster).collect::<Result<_, _>>()?,
             apis: apis.collect(),
             missing: installation.missing.clone(),
-            missing_parts: lacking_parts(installation),
+            missing_parts: missing_parts(installation),
             files: backed_up_files(installation),
             config: installation.file(CONFIG.name()).filter(|content| is_intact(CONFIG, content)).cloned(),
             twins: twins.map(|file| (file.name.clone(), file.content.clone())).collect(),
@@ -176,7 +176,7 @@ impl Recovery<'_> {
     }
 }
 
-fn backed_up_cluster(cluster: &ImageCluster) -> Result<BackedUpCluster, ClusterError> {
+fn backed_up_cluster(cluster: &ArchivedCluster) -> Result<BackedUpCluster, ClusterError> {
     let name = cluster.layout.name.clone();
     let nodes: Vec<_> = cluster.layout.nodes.iter().map(|(node, _)| *node).collect();
     if !name.is_empty() {

@@ -50,7 +50,7 @@ impl Recovery<'_> {
         let candidates = used.iter().filter(|service| AwsApi::of_cluster(service.cluster().name()).is_none());
         let primary = candidates.min_by_key(|service| service.cluster().name() != default_name);
 
-        let reason = match primary.and_then(|service| backups.due(service.cluster(), now)) {
+        let reason = match primary.and_then(|service| backups.reason_to_back_up(service.cluster(), now)) {
             Some(reason) => reason,
             None if backups.is_installation_due(now) => BackupReason::Scheduled,
             None => return Ok(()),
@@ -82,7 +82,7 @@ impl Recovery<'_> {
             let clusters: Vec<_> = services.iter().map(|service| service.cluster()).collect();
             let statuses: Vec<_> = services.iter().map(|service| service.status()).collect();
 
-            let backup = self.manager.backups().make_whole(
+            let backup = self.manager.backups().create_for_installation(
                 primary.map(|service| service.cluster()),
                 &clusters,
                 |name, node| node_address(&statuses, name, node),

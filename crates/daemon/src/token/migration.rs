@@ -76,7 +76,7 @@ impl UnprotectedCopy {
         }
 
         if !users.contains_key(&Role::CryptoUser) && overlay.epoch(Role::CryptoUser).is_some() {
-            overlay.assume(vec![Edit::SetPin(Role::CryptoUser, None)]);
+            overlay.stage_if_absent(vec![Edit::SetPin(Role::CryptoUser, None)]);
         }
 
         let is_complete = !users.values().any(|user| has_placeholder(user, &root, ENCRYPTED));
@@ -90,7 +90,7 @@ impl UnprotectedCopy {
         let copied = String::from_utf8_lossy(&marker).lines().map(str::to_owned).collect();
 
         let copy = Self { copied, private: if is_complete { Some(private) } else { None }, users };
-        overlay.assume(copy.differences(overlay, &public, None));
+        overlay.stage_if_absent(copy.differences(overlay, &public, None));
         Ok(Some(copy))
     }
 
@@ -128,7 +128,7 @@ impl UnprotectedCopy {
         if let Some(private) = &self.private {
             edits.extend(self.differences(overlay, private, Some(&keys)));
         }
-        overlay.assume(edits);
+        overlay.stage_if_absent(edits);
 
         // Check the PIN again: the overlay has a newer PIN if a script has restored the copy after an earlier
         // migration.
@@ -164,7 +164,7 @@ impl UnprotectedCopy {
 
         // The remaining copies are new or modified objects.
         for copy in unmatched.into_values().flatten() {
-            let id = ObjectId::of(&[copy.bytes(A::UNIQUE_ID).unwrap_or_default()]);
+            let id = ObjectId::from_content(&[copy.bytes(A::UNIQUE_ID).unwrap_or_default()]);
             edits.push(Edit::Put(id, copy.clone(), keys.cloned()));
         }
         edits

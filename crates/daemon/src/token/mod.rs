@@ -8,7 +8,7 @@ mod store;
 
 use std::sync::Arc;
 
-use strongroom_cluster::{Cluster, ClusterError, CreateOptions, Issue, SystemClock};
+use strongroom_cluster::{CertificateSource, Cluster, ClusterError, CreateOptions, SystemClock};
 use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_control::ObjectSummary;
@@ -33,7 +33,7 @@ pub(crate) enum Storage {
 impl Storage {
     /// Opens a token. A writable directory without a token gets a new root key and an empty store.
     pub(crate) fn open(directory: &TokenDirectory, is_writable: bool) -> Result<Self, TokenServiceError> {
-        if directory.is_of_softhsm() {
+        if directory.is_written_by_softhsm() {
             return ImportedToken::read(directory).map(Self::SoftHsm);
         }
 
@@ -72,7 +72,7 @@ impl Storage {
     /// Returns whether the token's files still have the content that this process has read or written.
     pub(crate) fn is_current(&self, directory: &TokenDirectory) -> bool {
         match self {
-            Self::Strongroom { store, .. } => store.file.is_current() && !directory.is_of_softhsm(),
+            Self::Strongroom { store, .. } => store.file.is_current() && !directory.is_written_by_softhsm(),
             Self::SoftHsm(token) => token.is_current(),
         }
     }
@@ -104,7 +104,7 @@ pub fn token_objects(directory: &TokenDirectory) -> Result<Vec<ObjectSummary>, T
 /// Opens a copy of a token's store in memory, so that the file isn't changed. Also returns the root key.
 fn open_in_memory(directory: &TokenDirectory) -> Result<(Cluster, SealingKey), TokenServiceError> {
     let (file, root) = open_files(directory)?;
-    let copy = Arc::new(MemoryStore::holding(file.load()?));
+    let copy = Arc::new(MemoryStore::from_snapshot(file.load()?));
     Ok((Cluster::open(copy, &root, Arc::new(SystemClock), HashCost::Fast)?, root))
 }
 
@@ -143,6 +143,6 @@ fn uninitialized() -> CreateOptions {
         crypto_users: Vec::new(),
         uninitialized: true,
         password_reset: None,
-        certificates: Issue::Nothing,
+        certificates: CertificateSource::Nothing,
     }
 }

@@ -38,7 +38,7 @@ pub(crate) struct Agenda {
 impl Agenda {
     /// Appends this shard's share of the plans. Plans are distributed over the shards in round-robin order.
     pub(crate) fn add(&mut self, options: &Options, plans: Plans) -> Result<(), RunnerError> {
-        plans.check_limit().map_err(RunnerError::rejected)?;
+        plans.check_limit().map_err(|error| RunnerError::rejected(error.to_string()))?;
 
         // A replay has only one plan, which must run whichever shard it came from.
         let (shard, shard_count) = match options.shard {

@@ -1,7 +1,7 @@
 //! Explains to the user why a command can't be explored, or only in part, and what to change.
 
-use strongroom_explore::report::{count, duration};
 use strongroom_explore::{Exit, Limit, Observation, ProgramResult, Recording, ServerRun};
+use strongroom_text::format::{human_duration, pluralize};
 
 use super::subject::Subject;
 use crate::error::RunnerError;
@@ -62,7 +62,7 @@ pub(super) fn add_unreached_notes(context: &Context, recording: &Recording) {
     if recording.foreign_calls() > 0 {
         context.add_note(&format!(
             "No fault is tried on {}, because the command loads or clears a fault plan itself, or uses another daemon.",
-            count(recording.foreign_calls(), "call")
+            pluralize(recording.foreign_calls(), "call")
         ));
     }
 
@@ -70,7 +70,7 @@ pub(super) fn add_unreached_notes(context: &Context, recording: &Recording) {
         context.add_note(&format!(
             "No fault is tried on {} that the recording lacks. Let all processes keep the variable STRONGROOM_TRACE, \
              which sudo, env -i and some servers remove.",
-            count(recording.unrecorded_calls, "call")
+            pluralize(recording.unrecorded_calls, "call")
         ));
     }
 }
@@ -148,14 +148,14 @@ fn describe_missing_calls(options: &Options, name: &str, run: &Observation) -> S
          variables STRONGROOM_CONFIG and STRONGROOM_TRACE, which sudo, containers and some servers remove. If it loads \
          SoftHSM, run `strongroom softhsm on`. If a build tool reports cached or up-to-date tests, make it run them, as \
          `gradle test --rerun` does. {aws_advice}",
-        count(run.recording.len(), "call"),
-        duration(run.ended.seconds),
+        pluralize(run.recording.len(), "call"),
+        human_duration(run.ended.seconds),
     )
 }
 
 /// Explains how a program failed without a fault, and what the user can change.
 fn describe_failure(options: &Options, name: &str, program: &ProgramResult) -> String {
-    let time = duration(program.seconds);
+    let time = human_duration(program.seconds);
     let exceeds_timeout_option =
         options.timeout.is_some_and(|timeout| program.seconds > timeout.as_secs_f64());
 
@@ -168,8 +168,8 @@ fn describe_failure(options: &Options, name: &str, program: &ProgramResult) -> S
         Exit::Stopped(Limit::Time) => format!(
             "{name} didn't end within {time}, so too few runs fit into the budget of {}: a hundred would take more than {}. \
              Choose a shorter command or a larger --budget. {SERVER_ADVICE}",
-            duration(options.budget.as_secs_f64()),
-            duration(program.seconds * 100.0),
+            human_duration(options.budget.as_secs_f64()),
+            human_duration(program.seconds * 100.0),
         ),
         Exit::Stopped(Limit::Calls) => format!(
             "{name} made some 300,000 calls in {time} and was stopped: make it do each operation only a few times"
@@ -237,8 +237,8 @@ fn describe_server_failure(server: &ServerRun, program: &ProgramResult) -> Strin
     format!(
         "the server never got ready: {} failed in {}, the last with {}{printed}. Both must use the port in \
          $STRONGROOM_PORT, so put the line of --server in single quotes. A slow start needs a larger --timeout",
-        count(server.requests, "request"),
-        duration(program.seconds),
+        pluralize(server.requests, "request"),
+        human_duration(program.seconds),
         program.exit
     )
 }

@@ -19,8 +19,9 @@ mod waits;
 
 use std::collections::{BTreeSet, HashMap};
 
-use strongroom_explore::report::{Finding, count, duration};
+use strongroom_explore::report::Finding;
 use strongroom_explore::{Effect, History, Plan, Planner, Plans, Recording, RunResult, Test};
+use strongroom_text::format::{human_duration, pluralize};
 
 use self::agenda::{Agenda, Priority};
 use self::baselines::BaselineRunner;
@@ -58,7 +59,7 @@ struct Exploration<'a> {
 /// Explores the command, lists its plans, or replays a finding, depending on the options.
 pub(crate) fn run(context: &Context) -> Result<Outcome, RunnerError> {
     let options = &context.options;
-    let previous = options.earlier.as_ref();
+    let previous = options.previous.as_ref();
     supervisor::remove_abandoned();
 
     if let Some(debugger) = &options.debugger
@@ -118,7 +119,7 @@ impl<'a> Exploration<'a> {
     /// Runs the first baselines, and creates at least one plan.
     fn create_first_plans(&mut self) -> Result<(), RunnerError> {
         let options = &self.context.options;
-        if let Some(previous) = &options.earlier {
+        if let Some(previous) = &options.previous {
             self.add_subject(previous.plans[0].test.as_deref())?;
             self.agenda.add(options, Plans { required: previous.plans.clone(), ..Plans::default() })?;
         } else if options.test.is_some() {
@@ -265,7 +266,7 @@ impl<'a> Exploration<'a> {
         }
         let added = self.agenda.require_optional();
         if added > 0 {
-            let added = count(added, "more plan");
+            let added = pluralize(added, "more plan");
             let message = format!("{added}, because the return code changes what the command does");
             self.context.progress.print("plans", &message);
             self.run_pending(Priority::Required, ALL_ROUNDS)?;
@@ -359,16 +360,16 @@ impl<'a> Exploration<'a> {
     /// Prints a summary of the baselines, followed by the notes about them.
     fn print_baseline(&self) {
         let run = &self.whole_command().run;
-        let calls = count(run.recording.len(), "call");
+        let calls = pluralize(run.recording.len(), "call");
         let tests = if self.suite_run.is_some() {
-            format!(", in {}", count(self.subjects.len() + self.agenda.required_tests_left(), "test"))
+            format!(", in {}", pluralize(self.subjects.len() + self.agenda.required_tests_left(), "test"))
         } else {
             String::new()
         };
         let same = if self.has_same_calls() { "the same each time" } else { "not the same each time" };
         self.context
             .progress
-            .print("baseline", &format!("{}, {calls}{tests}, {same}", duration(run.ended.seconds)));
+            .print("baseline", &format!("{}, {calls}{tests}, {same}", human_duration(run.ended.seconds)));
 
         for subject in &self.subjects {
             diagnosis::add_baseline_notes(self.context, subject);
@@ -381,11 +382,11 @@ impl<'a> Exploration<'a> {
         let context = self.context;
         let plans = self.required_plans().count();
         let rounds: BTreeSet<_> = self.required_plans().map(|plan| plan.failure.round()).collect();
-        let time = duration(expected_seconds);
-        let budget = duration(context.options.budget.as_secs_f64());
+        let time = human_duration(expected_seconds);
+        let budget = human_duration(context.options.budget.as_secs_f64());
 
         let extra_time = if context.options.server.is_some() {
-            let recovery = duration(context.options.recovery.as_secs_f64());
+            let recovery = human_duration(context.options.recovery.as_secs_f64());
             format!(", and {recovery} for each state in which the server is stuck")
         } else if self.agenda.required_tests_left() > 0 {
             ", and more for each further test".to_owned()
@@ -394,8 +395,8 @@ impl<'a> Exploration<'a> {
         };
         let message = format!(
             "{plans} in {}, about {time} with {}{extra_time}; the budget is {budget}",
-            count(rounds.len(), "round"),
-            count(self.jobs.len(), "job")
+            pluralize(rounds.len(), "round"),
+            pluralize(self.jobs.len(), "job")
         );
         context.progress.print("plans", &message);
 

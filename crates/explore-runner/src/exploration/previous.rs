@@ -12,7 +12,7 @@ use crate::output_directory::OutputDirectory;
 
 /// The parts of the previous exploration that are needed to repeat its findings.
 #[derive(Debug)]
-pub struct Earlier {
+pub struct PreviousExploration {
     /// The plans to run again. There is at least one.
     pub(crate) plans: Vec<Plan>,
     /// The names of the plans, grouped by the finding that they triggered.
@@ -25,7 +25,7 @@ pub struct Earlier {
     pub command_line: Vec<OsString>,
 }
 
-impl Earlier {
+impl PreviousExploration {
     /// Reads an output directory. `finding` selects one finding by its name or ID, and `None` selects all.
     ///
     /// # Errors

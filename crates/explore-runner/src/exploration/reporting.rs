@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
-use strongroom_explore::report::{BaselineReport, Counts, Finding, Hint, Report, Run, count};
+use strongroom_explore::report::{BaselineReport, Counts, Finding, Hint, Report, Run};
 use strongroom_explore::{EvaluatedRun, Plan, RunResult, coverage, findings, hints};
 use strongroom_os::terminal::quoted_path;
+use strongroom_text::format::pluralize;
 
 use super::agenda::Priority;
 use super::{ALL_ROUNDS, Exploration, diagnosis};
@@ -56,7 +57,7 @@ impl Exploration<'_> {
     /// isn't mistaken for fixed.
     fn finished_runs_and_left_plans(&self) -> (Vec<EvaluatedRun>, Vec<Plan>) {
         let runs = &self.results.runs;
-        let untried = match &self.context.options.earlier {
+        let untried = match &self.context.options.previous {
             Some(previous) => previous.untried_plans(runs.values().map(|evaluated| &evaluated.run)),
             None => Vec::new(),
         };
@@ -156,7 +157,7 @@ impl Exploration<'_> {
 /// Returns an error if a report has no findings only because its faults didn't fire. Such a report would look
 /// like a success.
 pub(super) fn check_faults_fired(context: &Context, report: &Report) -> Result<(), RunnerError> {
-    if context.options.earlier.is_some()
+    if context.options.previous.is_some()
         && let Some(plan) = report.left.first()
         && report.counts.findings == 0
         && !context.cancellation.is_canceled()
@@ -181,7 +182,7 @@ pub(super) fn check_faults_fired(context: &Context, report: &Report) -> Result<(
     }
     Err(RunnerError::rejected(format!(
         "no fault fired in {}, because the command didn't repeat the calls of its baseline: give it fixed input",
-        count(fault_runs.len(), "run")
+        pluralize(fault_runs.len(), "run")
     )))
 }
 

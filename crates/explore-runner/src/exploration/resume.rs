@@ -7,8 +7,8 @@ use std::ffi::OsStr;
 use std::fs;
 use std::time::SystemTime;
 
-use strongroom_explore::report::count;
 use strongroom_explore::{EvaluatedRun, digest};
+use strongroom_text::format::pluralize;
 
 use super::Exploration;
 use crate::Options;
@@ -20,7 +20,7 @@ impl Exploration<'_> {
     /// over the plans of an unfinished exploration, or else moves the tests that had findings to the front.
     pub(super) fn prepare_resume(&mut self) {
         let options = &self.context.options;
-        let is_rerun = options.earlier.is_some();
+        let is_rerun = options.previous.is_some();
         self.invocation = Invocation {
             command_line: options.command_line.clone(),
             directory: options.directory.clone().into(),
@@ -55,7 +55,7 @@ impl Exploration<'_> {
 
         context.add_note(&format!(
             "This continues an unfinished exploration with {}. To begin again, delete {}.",
-            count(previous_runs.len(), "run"),
+            pluralize(previous_runs.len(), "run"),
             context.output.path.display()
         ));
 

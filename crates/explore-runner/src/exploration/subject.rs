@@ -78,7 +78,7 @@ impl Subject {
         let verdict = evaluate(&self.baseline.read(), plan, run, context.options.expect);
 
         // A replayed finding only counts as fixed if the fault still hit the same caller.
-        let seems_fixed = context.options.earlier.is_some() && verdict.cause.is_none();
+        let seems_fixed = context.options.previous.is_some() && verdict.cause.is_none();
         if seems_fixed && !plan.is_load() && has_missed_caller(plan, run, &self.first.run.recording) {
             return Verdict::harmless(RunResult::NotReached, "the fault hit another caller".to_owned());
         }

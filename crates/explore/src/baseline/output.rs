@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::LazyLock;
 
 use regex::Regex;
+use strongroom_text::format::pluralize;
 
 use super::Difference;
 use crate::ProgramResult;
 use crate::collections::{take_line, tally};
 use crate::observation::data_words;
-use crate::report::count;
 
 /// The maximum number of characters that a report quotes from a line.
 const MAX_QUOTE_LEN: usize = 60;
@@ -212,7 +212,7 @@ impl ExpectedOutput {
     /// masked times.
     fn describe(&self, missing: &str, printed: &[&str], exact: &[String]) -> Difference {
         if printed.len() < self.lines.len() {
-            let lines = count(printed.len(), "line");
+            let lines = pluralize(printed.len(), "line");
             return Difference::new(
                 format!("it printed {lines} instead of {}, without {}", self.lines.len(), quote(missing, 0)),
                 LINES_MISSING,

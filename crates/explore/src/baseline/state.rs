@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strongroom_text::format::pluralize;
+
 use super::{Difference, Strictness};
 use crate::collections::tally;
-use crate::report::count;
 use crate::{FileState, Object, State};
 
 /// A file that is at least this many bytes shorter than expected may have lost a whole cipher block.
@@ -80,7 +81,7 @@ impl ExpectedState {
             match present.saturating_sub(expected) {
                 0 => {}
                 1 => phrases.push(self.describe_extra_object(&class, &objects)),
-                extra => phrases.push(count(extra, &class)),
+                extra => phrases.push(pluralize(extra, &class)),
             }
         }
 

@@ -290,13 +290,18 @@ impl fmt::Display for FailureKind {
     }
 }
 
-impl FromStr for FailureKind {
-    type Err = String;
+/// A string isn't the name of a [`FailureKind`]. The message lists the valid names.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the failures are {}", FailureKind::ALL.map(FailureKind::name).join(", "))]
+pub struct UnknownFailureError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for FailureKind {
+    type Err = UnknownFailureError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         let name = text.trim().replace('_', "-");
         let kind = Self::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(&name));
-        kind.ok_or_else(|| format!("the failures are {}", Self::ALL.map(Self::name).join(", ")))
+        kind.ok_or(UnknownFailureError)
     }
 }
 

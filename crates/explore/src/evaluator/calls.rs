@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, HashSet};
 
 use strongroom_model::Function;
+use strongroom_text::format::pluralize;
 
 use super::{Evaluator, Verdict};
 use crate::baseline::Difference;
 use crate::recording::{RecordedCall, count_by_site};
-use crate::report::count;
 use crate::{Effect, Exit, Limit, RunHint, RunResult, Span, functions};
 
 /// The minimum number of calls that must fail after a fault before the failure counts as lasting.
@@ -363,7 +363,7 @@ impl Evaluator<'_> {
             return None;
         }
 
-        let text = format!("{} instead of {}", count(calls, "call"), self.baseline.calls);
+        let text = format!("{} instead of {}", pluralize(calls, "call"), self.baseline.calls);
         Some(Verdict::finding(RunResult::Storm, "", Difference::new(text, "too many calls")))
     }
 

@@ -1,6 +1,7 @@
 //! The rules for the plans `repeated` and `parallel`, which add load but fail no call.
 
 use strongroom_model::Function;
+use strongroom_text::format::pluralize;
 
 use super::cause::{Diagnosis, Mistake};
 use super::location::Location;
@@ -8,7 +9,6 @@ use super::{Evaluator, Verdict, failed_check};
 use crate::baseline::Difference;
 use crate::caller_rules::RuleChecker;
 use crate::recording::{Leak, RecordedCall};
-use crate::report::count;
 use crate::{Exit, Expect, Load, RunResult, ServerRun};
 
 /// The name of the rule for sessions or session objects that accumulate with each request.
@@ -93,7 +93,7 @@ impl Evaluator<'_> {
 
     /// Describes how the server failed. Returns `None` if all requests and `--check` succeeded.
     fn describe_request_failure(&self, load: Load, server: &ServerRun) -> Option<String> {
-        let served = count(server.served.len(), "request");
+        let served = pluralize(server.served.len(), "request");
         if let Some(exit) = server.exit {
             return Some(match load {
                 Load::Repeated => format!("the server ends with {exit} after {served}"),

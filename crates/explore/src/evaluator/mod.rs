@@ -18,13 +18,14 @@ mod state;
 mod unobserved;
 
 use serde::{Deserialize, Serialize};
+use strongroom_text::format::human_duration;
 
 pub use self::cause::{Cause, Mistake};
 use crate::baseline::{Difference, Strictness};
 use crate::catalog::CleanError;
 use crate::findings::fixes::duplicate_advice;
 use crate::recording::RecordedCall;
-use crate::report::{Finding, duration};
+use crate::report::Finding;
 use crate::{
     Baseline, BrokenRule, Crash, Effect, Exit, FailureSpec, Frame, Limit, Observation, Plan, ProgramResult,
     Recording, RunHint, RunResult, Stack,
@@ -272,7 +273,7 @@ impl Evaluator<'_> {
             (_, None) => ("its first call never returned".to_owned(), WAITS),
         };
 
-        let prefix = format!("no end after {}; ", duration(self.run.ended.seconds));
+        let prefix = format!("no end after {}; ", human_duration(self.run.ended.seconds));
         Some(Verdict::finding(RunResult::Hang, &prefix, Difference::new(text, rule)))
     }
 

@@ -3,11 +3,12 @@
 
 use std::ops::Range;
 
+use strongroom_text::format::{human_duration, pluralize};
+
 use super::calls::STORM_MARGIN;
 use super::{Evaluator, Expect, STAYS_DOWN, Verdict, failed_check};
 use crate::baseline::Difference;
 use crate::recording::RecordedCall;
-use crate::report::{count, duration};
 use crate::{Effect, Recovery, RunHint, RunResult, ServerRun, functions};
 
 impl Evaluator<'_> {
@@ -36,8 +37,8 @@ impl Evaluator<'_> {
                 return Verdict { hint, ..Verdict::harmless(RunResult::Survived, String::new()) };
             }
 
-            let requests = count(server.failed, "request");
-            format!("{requests} failed, and it worked again after {}", duration(recovery.seconds))
+            let requests = pluralize(server.failed, "request");
+            format!("{requests} failed, and it worked again after {}", human_duration(recovery.seconds))
         };
 
         let mut verdict = self.clean_error(reason, expect);
@@ -78,7 +79,7 @@ impl Evaluator<'_> {
             (RunResult::Lasting, format!("all {requests} requests fail"))
         };
 
-        let text = format!("{symptom} for {}", duration(seconds));
+        let text = format!("{symptom} for {}", human_duration(seconds));
         let difference = Difference::new(text, STAYS_DOWN).uncertain_if(failed < requests);
         let service = if self.plan.is_aws() { "AWS" } else { "the HSM" };
         Some(Verdict::finding(result, &format!("{service} works again, but "), difference))
@@ -153,7 +154,7 @@ impl Evaluator<'_> {
             return None;
         }
 
-        let text = format!("{failed} failed calls for {}", count(server.requests, "request"));
+        let text = format!("{failed} failed calls for {}", pluralize(server.requests, "request"));
         Some(Verdict::finding(RunResult::Storm, "", Difference::new(text, "too many calls")))
     }
 }

@@ -14,7 +14,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use super::legacy_ids::legacy_ids;
 use crate::report::Run;
-use crate::{Cause, EvaluatedRun, Known, Mistake};
+use crate::{Cause, EvaluatedRun, KnownFindings, Mistake};
 
 /// The IDs of all runs of an exploration.
 pub(super) struct Ids<'a> {
@@ -82,7 +82,11 @@ impl<'a> Ids<'a> {
     }
 
     /// Finds the entry that accepts a finding. Current IDs are tried before outdated IDs.
-    pub(super) fn acceptance<'s>(&'s self, group: &[usize], known: &'s Known) -> Option<Acceptance<'s>> {
+    pub(super) fn acceptance<'s>(
+        &'s self,
+        group: &[usize],
+        known: &'s KnownFindings,
+    ) -> Option<Acceptance<'s>> {
         let runs: Vec<_> = group.iter().map(|&run| &self.runs[run].run).collect();
         let matcher = Matcher { known, runs: &runs };
 
@@ -111,13 +115,17 @@ impl<'a> Ids<'a> {
 
     /// Returns the known IDs that match a finding, but don't accept it because they also match another
     /// caller.
-    pub(super) fn shared_known_ids<'k>(&self, group: &[usize], known: &'k Known) -> BTreeSet<&'k str> {
+    pub(super) fn shared_known_ids<'k>(
+        &self,
+        group: &[usize],
+        known: &'k KnownFindings,
+    ) -> BTreeSet<&'k str> {
         let shared = known.ids().filter(|id| self.shared.contains(*id));
         shared.filter(|id| group.iter().any(|&run| self.has_outdated_id(run, id))).collect()
     }
 
     /// Returns the known IDs that match no run.
-    pub(super) fn unused_known_ids<'k>(&self, known: &'k Known) -> Vec<&'k str> {
+    pub(super) fn unused_known_ids<'k>(&self, known: &'k KnownFindings) -> Vec<&'k str> {
         let mut used: HashSet<&str> = self.legacy.values().flatten().map(|(id, _)| id.as_str()).collect();
         for run in 0..self.runs.len() {
             used.extend(self.current_ids(run).chain(self.trigger_ids(run)).chain(self.aliases(run)));
@@ -180,7 +188,7 @@ impl<'a> Ids<'a> {
 
 /// Looks up candidate IDs for one finding in the file of known findings.
 struct Matcher<'k, 'r> {
-    known: &'k Known,
+    known: &'k KnownFindings,
     runs: &'r [&'r Run],
 }
 

@@ -17,7 +17,7 @@ use self::ids::Ids;
 use self::legacy_ids::run_id;
 use crate::collections::{distinct, group_indexes};
 use crate::report::{Detail, Finding, Run};
-use crate::{BrokenRule, Cause, Exit, Known, Mistake, Observation, Plan, RunHint, Verdict};
+use crate::{BrokenRule, Cause, Exit, KnownFindings, Mistake, Observation, Plan, RunHint, Verdict};
 
 /// A finished run with its verdict. Each line of `runs.jsonl` is one of these values.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -94,7 +94,7 @@ impl EvaluatedRun {
 /// `evaluated` must be in the order of the plans. The caller must fill in [`Finding::files`].
 pub fn findings(
     evaluated: &[EvaluatedRun],
-    known: &Known,
+    known: &KnownFindings,
     command: &str,
 ) -> (Vec<Run>, Vec<Finding>, Vec<String>) {
     let ids = Ids::new(evaluated);

@@ -138,7 +138,8 @@ mod tests {
             })
         };
         let calls = [call(1, "id", "alias/a"), call(2, "alias/b", "other"), call(3, "alias/a", "id")];
-        let recording = Recording::of_one_cluster(calls.map(|call| call.to_string()).join("\n").as_bytes());
+        let recording =
+            Recording::parse_single_cluster(calls.map(|call| call.to_string()).join("\n").as_bytes());
         let conditions = Conditions { labels: ["alias/a"].into(), ..Conditions::default() };
         assert_eq!(call_numbers(&recording, &conditions)[&2], (3, 2));
     }

@@ -126,17 +126,22 @@ struct Target<'a> {
     spare_index: Option<usize>,
 }
 
+/// The selection has more calls than the planner creates plans for.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "more than {MAX_CALLS} calls would get plans: leave out --thorough, or choose functions with --calls"
+)]
+pub struct TooManyCallsError;
+
 impl Plans {
     /// Checks that no call was left without plans.
     ///
     /// # Errors
     ///
     /// Fails if there were too many calls.
-    pub fn check_limit(&self) -> Result<(), String> {
+    pub fn check_limit(&self) -> Result<(), TooManyCallsError> {
         if self.exceeds_limit {
-            return Err(format!(
-                "more than {MAX_CALLS} calls would get plans: leave out --thorough, or choose functions with --calls"
-            ));
+            return Err(TooManyCallsError);
         }
         Ok(())
     }

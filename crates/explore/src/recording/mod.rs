@@ -72,7 +72,7 @@ impl Recording {
     }
 
     /// Parses a recording whose calls all went to one cluster, whatever fault plan that cluster had.
-    pub fn of_one_cluster(text: &[u8]) -> Self {
+    pub fn parse_single_cluster(text: &[u8]) -> Self {
         Self::parse_with(text, |_| Some(0))
     }
 

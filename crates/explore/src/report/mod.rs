@@ -23,7 +23,6 @@ use crate::{FailureKind, Frame, Plan, RunResult, Stack};
 pub use html::html;
 pub use junit::junit;
 pub(crate) use phrases::and_others;
-pub use phrases::{count, duration};
 pub use text::{Layout, finding_lines, text};
 
 /// The results of an exploration.

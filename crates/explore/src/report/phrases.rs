@@ -1,6 +1,7 @@
 //! Phrases that the text, HTML and JUnit renderers share.
 
 use strongroom_model::{AwsService, Function};
+use strongroom_text::format::{human_duration, pluralize};
 
 use super::{Finding, Hint, Report, Run, Usage};
 use crate::collections::distinct;
@@ -11,48 +12,11 @@ const MAX_NAMES: usize = 6;
 /// The explanation for a finding that doesn't count because it's unconfirmed.
 pub(super) const UNCONFIRMED: &str = "the exploration ended before it could repeat the run";
 
-/// Formats a duration for people, with less precision for longer times: `0.5 s`, `48 s`, `5 min`,
-/// `2 h 10 min`.
-pub fn duration(seconds: f64) -> String {
-    // A positive duration is never shown as `0 s`. The casts turn negative numbers and NaN into 0.
-    let tenths = ((seconds * 10.0).round() as u64).max(u64::from(seconds > 0.0));
-    if tenths < 100 && !tenths.is_multiple_of(10) {
-        return format!("{}.{} s", tenths / 10, tenths % 10);
-    }
-
-    let whole_seconds = seconds.round() as u64;
-    let minutes = (seconds / 60.0).round() as u64;
-    match whole_seconds {
-        0..60 => format!("{whole_seconds} s"),
-        60..300 => in_two_units(whole_seconds, "min", "s"),
-        _ if minutes < 60 => format!("{minutes} min"),
-        _ => in_two_units(minutes, "h", "min"),
-    }
-}
-
-/// Formats a number of `small` units, of which 60 make one `large` unit: `2 min`, or `2 min 5 s`.
-fn in_two_units(number: u64, large: &str, small: &str) -> String {
-    let whole = number / 60;
-    match number % 60 {
-        0 => format!("{whole} {large}"),
-        rest => format!("{whole} {large} {rest} {small}"),
-    }
-}
-
-/// Formats a number with a noun, which is made plural as needed: `1 call`, `22 calls`, `2 processes`.
-pub fn count(number: usize, noun: &str) -> String {
-    match number {
-        1 => format!("1 {noun}"),
-        _ if noun.ends_with('s') => format!("{number} {noun}es"),
-        _ => format!("{number} {noun}s"),
-    }
-}
-
 /// Returns a suffix such as `, and 2 others` for a message that names only one of `total` items.
 pub(crate) fn and_others(total: usize) -> String {
     match total {
         0 | 1 => String::new(),
-        _ => format!(", and {}", count(total - 1, "other")),
+        _ => format!(", and {}", pluralize(total - 1, "other")),
     }
 }
 
@@ -108,7 +72,7 @@ impl Report {
         };
         let tests = match self.tests_left {
             0 => String::new(),
-            tests => format!(", with {} still to explore", count(tests, "test")),
+            tests => format!(", with {} still to explore", pluralize(tests, "test")),
         };
         Some(format!("{plans}{tests}. Run the same command again to continue."))
     }
@@ -118,7 +82,7 @@ impl Report {
         if self.untried_calls == 0 {
             return None;
         }
-        Some(format!("no run has failed {} of the baseline", count(self.untried_calls, "other call")))
+        Some(format!("no run has failed {} of the baseline", pluralize(self.untried_calls, "other call")))
     }
 
     /// Returns a message about the calls that no plan can reach, if there are any.
@@ -126,7 +90,7 @@ impl Report {
         if self.unreached_calls == 0 {
             return None;
         }
-        let calls = count(self.unreached_calls, "call");
+        let calls = pluralize(self.unreached_calls, "call");
         Some(format!("Not tried: {calls} that no plan can reach. A note says why."))
     }
 
@@ -147,8 +111,8 @@ impl Report {
 
         Some(format!(
             "the server worked again in {}, after at most {} ({plan_name})",
-            count(recoveries.len(), "run"),
-            duration(*seconds)
+            pluralize(recoveries.len(), "run"),
+            human_duration(*seconds)
         ))
     }
 }

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Finding, Report, Run, count};
+use strongroom_text::format::pluralize;
+
+use super::{Finding, Report, Run};
 use crate::RunResult;
 use crate::collections::tally;
 
@@ -60,7 +62,7 @@ impl RunStatus {
             Self::Unconfirmed => format!("{runs} unconfirmed"),
             Self::Known => format!("{runs} with known findings"),
             Self::Dismissed => format!("{runs} not counted"),
-            Self::CleanError => count(runs, "clean error"),
+            Self::CleanError => pluralize(runs, "clean error"),
             Self::Survived => format!("{runs} survived"),
             Self::Leak => format!("{runs} left sessions open"),
             Self::NotReached => format!("{runs} not reached"),

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use strongroom_text::format::{human_duration, pluralize};
 use strongroom_text::visible;
 
 use super::phrases::{and_others, name_list, reason_or_meaning};
 use super::run_status::{RunStatus, count_by_status, run_entries};
-use super::{Coverage, Finding, Report, count, duration};
+use super::{Coverage, Finding, Report};
 use crate::RunResult;
 
 /// Formats a text to the right of its heading. The function may wrap the text, and must end each line with a
@@ -123,11 +124,11 @@ fn coverage_lines(coverage: &Coverage) -> Vec<Line> {
             "no mechanism".to_owned()
         } else {
             let names = name_list(mechanisms.iter().map(|usage| &*usage.name));
-            format!("{}: {names}", count(mechanisms.len(), "mechanism"))
+            format!("{}: {names}", pluralize(mechanisms.len(), "mechanism"))
         };
         lines.push(Line::labeled(
             "coverage",
-            format!("{}, {mechanism_list}", count(functions.len(), "function")),
+            format!("{}, {mechanism_list}", pluralize(functions.len(), "function")),
         ));
     }
 
@@ -187,6 +188,6 @@ fn totals(report: &Report) -> String {
     }
     parts.extend(counts.iter().map(|(status, &runs)| status.describe(runs)));
 
-    let plans = count(report.counts.plans, "run");
-    format!("{} of {plans} in {}: {}", report.counts.runs, duration(report.seconds), parts.join(", "))
+    let plans = pluralize(report.counts.plans, "run");
+    format!("{} of {plans} in {}: {}", report.counts.runs, human_duration(report.seconds), parts.join(", "))
 }

@@ -2,7 +2,8 @@
 
 use strongroom_explore::report::Finding;
 use strongroom_explore::{
-    Baseline, EvaluatedRun, Expect, FailureKind, Known, Planner, Selection, digest, evaluate, findings,
+    Baseline, EvaluatedRun, Expect, FailureKind, KnownFindings, Planner, Selection, digest, evaluate,
+    findings,
 };
 
 use crate::causes::ignoring;
@@ -31,8 +32,8 @@ fn explore(login: &str, stacks: &[&str], careless: &[usize], known_id: &str) -> 
         EvaluatedRun::new(&plan, &run, &evaluate(&baseline, &plan, &run, Expect::Clean), true)
     });
 
-    let known =
-        Known::parse(format!("[[known]]\nid = '{known_id}'\nreason = 'a ticket'").as_bytes()).unwrap();
+    let known = KnownFindings::parse(format!("[[known]]\nid = '{known_id}'\nreason = 'a ticket'").as_bytes())
+        .unwrap();
     let (_, mut found, notes) = findings(&judged.collect::<Vec<_>>(), &known, "./app");
     found.sort_by_key(|finding| finding.runs[0]);
     (found, notes)

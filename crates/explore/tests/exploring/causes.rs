@@ -3,8 +3,8 @@
 use strongroom_explore::FailureKind::{Error, Logout, Outage, Reinitialize, Restart};
 use strongroom_explore::report::Finding;
 use strongroom_explore::{
-    Baseline, Crash, EvaluatedRun, Exit, Expect, FailedRequest, FailureKind, Known, Limit, Observation,
-    Recovery, RunResult, ServerRun, evaluate, findings,
+    Baseline, Crash, EvaluatedRun, Exit, Expect, FailedRequest, FailureKind, KnownFindings, Limit,
+    Observation, Recovery, RunResult, ServerRun, evaluate, findings,
 };
 
 use crate::common::{ended, plan, run, second, stack, state};
@@ -19,7 +19,7 @@ pub(crate) fn found(usual: &Observation, runs: &[Tried], known: &[&str]) -> Vec<
     });
     let known: String =
         known.iter().map(|id| format!("[[known]]\nid = '{id}'\nreason = 'a ticket'\n")).collect();
-    findings(&judged.collect::<Vec<_>>(), &Known::parse(known.as_bytes()).unwrap(), "./app").1
+    findings(&judged.collect::<Vec<_>>(), &KnownFindings::parse(known.as_bytes()).unwrap(), "./app").1
 }
 
 /// Returns the calls up to one that fails.

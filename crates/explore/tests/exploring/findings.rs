@@ -2,7 +2,7 @@
 
 use strongroom_explore::report::Finding;
 use strongroom_explore::{
-    Baseline, EvaluatedRun, Expect, FailureKind, Known, Observation, evaluate, findings,
+    Baseline, EvaluatedRun, Expect, FailureKind, KnownFindings, Observation, evaluate, findings,
 };
 
 use crate::common::{ended, plan, run};
@@ -28,7 +28,7 @@ fn findings_of(runs: &[(&str, FailureKind, i32)], known: &str) -> Vec<Finding> {
     });
     findings(
         &judged.collect::<Vec<_>>(),
-        &Known::parse(known.as_bytes()).expect("a valid file"),
+        &KnownFindings::parse(known.as_bytes()).expect("a valid file"),
         "./sign 'a\nb'",
     )
     .1
@@ -74,7 +74,8 @@ fn a_mistake_in_the_file_is_named() {
         ("id = 'a'\nreason = ' '", "entry 1: its reason is empty"),
         ("failures = 'logoff'\nreason = 'r'", "\"logoff\" is wrong: the failures are error, outage"),
     ] {
-        let error = Known::parse(format!("[[known]]\n{entry}").as_bytes()).expect_err(entry).to_string();
+        let error =
+            KnownFindings::parse(format!("[[known]]\n{entry}").as_bytes()).expect_err(entry).to_string();
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -101,8 +102,8 @@ fn worst_run_is_the_example_and_does_not_change_the_id() {
         let (plan, run) = (plan("C_FindObjects", failure), printing("!C_FindObjects=DEVICE_ERROR", stdout));
         EvaluatedRun::new(&plan, &run, &evaluate(&baseline, &plan, &run, Expect::Clean), true)
     });
-    let (_, of_first, _) = findings(&judged[..1], &Known::default(), "./list");
-    let (runs, found, _) = findings(&judged, &Known::default(), "./list");
+    let (_, of_first, _) = findings(&judged[..1], &KnownFindings::default(), "./list");
+    let (runs, found, _) = findings(&judged, &KnownFindings::default(), "./list");
     assert_eq!(
         (&found[0].id, &found[0].runs[..], &found[0].reason),
         (&of_first[0].id, &[1, 0][..], &runs[1].reason)

@@ -4,8 +4,8 @@ use strongroom_explore::FailureKind::{
     Error, Logout, LostReply, NoSessionKeys, Outage, Reinitialize, Removed, Restart,
 };
 use strongroom_explore::{
-    Baseline, Crash, EvaluatedRun, Exit, Expect, FailureKind, Known, Limit, Observation, ServerRun, State,
-    evaluate, findings,
+    Baseline, Crash, EvaluatedRun, Exit, Expect, FailureKind, KnownFindings, Limit, Observation, ServerRun,
+    State, evaluate, findings,
 };
 
 use crate::causes::{found, ignoring, of_server, serving, stuck};
@@ -127,7 +127,8 @@ fn clean_errors_under_expect_success_keep_their_ids() {
         let failed = run(1, FAILED);
         let judged =
             EvaluatedRun::new(&plan, &failed, &evaluate(&baseline, &plan, &failed, Expect::Success), true);
-        let known = Known::parse(format!("[[known]]\nid = '{id}'\nreason = 'a ticket'").as_bytes()).unwrap();
+        let known =
+            KnownFindings::parse(format!("[[known]]\nid = '{id}'\nreason = 'a ticket'").as_bytes()).unwrap();
         !findings(&[judged], &known, "./app").1[0].is_new()
     };
 

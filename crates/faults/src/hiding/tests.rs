@@ -5,7 +5,7 @@ use rand::{RngExt, SeedableRng};
 use strongroom_model::{MechanismType, NodeId};
 
 use super::*;
-use crate::{InterceptedCall, Judge};
+use crate::{Evaluator, InterceptedCall};
 
 const ERROR: &str = "return = 'CKR_DEVICE_ERROR'";
 const SIGN: InterceptedCall<'static> = InterceptedCall {
@@ -27,8 +27,8 @@ fn plan(faults: &[&str]) -> Option<Plan> {
     Plan::parse(format!("fault = [{}]", faults.join(",\n")).as_bytes()).ok()
 }
 
-fn judge(faults: &[&str]) -> Judge {
-    Judge::new(plan(faults).expect("a valid plan"))
+fn judge(faults: &[&str]) -> Evaluator {
+    Evaluator::new(plan(faults).expect("a valid plan"))
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn random_fault(rng: &mut Xoshiro256PlusPlus) -> (String, bool) {
 
 /// Makes random calls, and returns the functions in which the fault at `at` has fired.
 fn fired_functions(plan: Plan, at: usize, seed: u64) -> BTreeSet<&'static str> {
-    let judge = Judge::new(plan);
+    let judge = Evaluator::new(plan);
     let rng = &mut Xoshiro256PlusPlus::seed_from_u64(seed);
     let mut fired = BTreeSet::new();
 

@@ -12,7 +12,7 @@ use crate::cbor::blob;
 /// The stream is divided into *parts*. Each part starts with a `Cluster`, `Api` or `Nested` item, and extends
 /// to the start of the next part. The `Installation` item comes last.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
-pub enum ImageItem {
+pub enum ArchiveItem {
     /// Starts the part of a cluster. [`Backup::records`] is empty, because the records follow as separate
     /// items.
     #[n(0)]
@@ -40,7 +40,7 @@ pub enum ImageItem {
 
 /// The encrypted content of an archive in formats 3 and 4, which is stored in one piece.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
-pub struct Image {
+pub struct Archive {
     /// The clusters. The archive's header has the serial number of the first one.
     #[n(0)]
     pub clusters: Vec<(ClusterLayout, Backup)>,
@@ -147,7 +147,7 @@ pub struct NestedBackup {
     pub entry: Vec<u8>,
     /// The nested backup's encrypted archive.
     #[cbor(n(1), with = "minicbor::bytes")]
-    pub image: Vec<u8>,
+    pub archive: Vec<u8>,
 }
 
 impl Installation {

@@ -29,7 +29,7 @@ pub struct Cluster {
     pub masking: Blob,
     /// What is still needed of previous masking keys, or `None` if the key was never rotated.
     #[n(6)]
-    pub previous: Option<FormerKeys>,
+    pub previous: Option<PreviousKeys>,
     /// The token's serial number, if a restore in place has kept the one from the backup. `None` before
     /// format 5.
     #[n(7)]
@@ -38,13 +38,13 @@ pub struct Cluster {
 
 /// The keys and logins that a cluster retains after rotating its masking key.
 #[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
-pub struct FormerKeys {
+pub struct PreviousKeys {
     /// The previous masking keys, which are kept until all records have been resealed under the new key.
     #[n(0)]
-    pub masking: Vec<FormerKey>,
+    pub masking: Vec<PreviousKey>,
     /// The ticket keys that were derived from previous masking keys. They don't reveal those masking keys.
     #[n(1)]
-    pub tickets: Vec<FormerKey>,
+    pub tickets: Vec<PreviousKey>,
     /// The concatenated 16-byte IDs of the logins whose tickets under previous keys remain valid.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub logins: Vec<u8>,
@@ -52,7 +52,7 @@ pub struct FormerKeys {
 
 /// A key that a rotation has replaced.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
-pub struct FormerKey {
+pub struct PreviousKey {
     /// The key's secret bytes.
     #[cbor(n(0), with = "blob")]
     pub key: Blob,

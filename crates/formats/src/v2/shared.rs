@@ -86,7 +86,7 @@ pub struct PartWrite {
 
 /// A machine's request for a part of a backup archive that another machine has.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ImageRequest {
+pub struct ArchiveRequest {
     /// The backup's ID.
     #[n(0)]
     pub id: String,
@@ -95,12 +95,12 @@ pub struct ImageRequest {
     pub from: u64,
 }
 
-/// The response to an [`ImageRequest`]: one part of an encrypted backup archive.
+/// The response to an [`ArchiveRequest`]: one part of an encrypted backup archive.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ImagePart {
+pub struct ArchivePart {
     /// The request that this part responds to.
     #[n(0)]
-    pub request: ImageRequest,
+    pub request: ArchiveRequest,
     /// The length of the whole archive, in bytes.
     #[n(1)]
     pub len: u64,

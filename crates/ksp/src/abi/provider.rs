@@ -33,7 +33,7 @@ pub(super) unsafe extern "system" fn open(handle: *mut usize, name: PCWSTR, flag
         });
         // The message is printed because the code `NTE_FAIL` doesn't show the user what to correct.
         if let Err(KspError::Fail(message)) = &provider {
-            process_log::tell_user(format_args!("the key storage provider can't be opened: {message}"));
+            process_log::report_to_user(format_args!("the key storage provider can't be opened: {message}"));
         }
 
         handle.write(PROVIDERS.insert(provider?));

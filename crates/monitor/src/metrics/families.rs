@@ -10,7 +10,9 @@ use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType::{self, Counter, Gauge, Histogram};
 use prometheus_client::registry::{Registry, Unit};
 
-use super::snapshot::{ClientFigures, ClusterFigures, Figures, NodeFigures, OTHER_CODE, OperationFigures};
+use super::snapshot::{
+    ClientMetrics, ClusterMetrics, DaemonMetrics, NodeMetrics, OTHER_CODE, OperationMetrics,
+};
 
 /// The return codes whose error counters are exported as 0 before the first error. Prometheus computes a rate
 /// from two samples, so it would miss the errors that make a counter first appear.
@@ -28,7 +30,7 @@ const PREDECLARED_CODES: [&str; 10] = [
 ];
 
 /// The metric families that have one series for each cluster, as `(type, name, help, getter)`.
-const CLUSTER_FAMILIES: [(MetricType, &str, &str, Getter<ClusterFigures>); 10] = [
+const CLUSTER_FAMILIES: [(MetricType, &str, &str, Getter<ClusterMetrics>); 10] = [
     (Counter, "failed_logins", "Failed logins", |cluster| Some(cluster.failed_logins)),
     (Counter, "refused_clients", "Connections that nodes refused", |cluster| Some(cluster.refused_clients)),
     (Counter, "commits", "Changes that were committed", |cluster| Some(cluster.commits)),
@@ -48,7 +50,7 @@ const CLUSTER_FAMILIES: [(MetricType, &str, &str, Getter<ClusterFigures>); 10] =
 ];
 
 /// The gauges about clients, as `(name, help, getter)`. Each has one series for each node on this machine.
-const CLIENT_GAUGES: [(&str, &str, Getter<ClientFigures>); 5] = [
+const CLIENT_GAUGES: [(&str, &str, Getter<ClientMetrics>); 5] = [
     ("clients", "Connected processes", |clients| Some(clients.processes)),
     ("logins", "Valid logins of connected processes", |clients| Some(clients.logins)),
     ("sessions_with_state", "Sessions with session objects or multi-part operations", |clients| {
@@ -66,7 +68,7 @@ type Getter<T> = fn(&T) -> Option<u64>;
 struct Labels(Vec<(&'static str, String)>);
 
 /// Renders all metrics in the OpenMetrics text format.
-pub(super) fn render(snapshot: Figures) -> Result<String, fmt::Error> {
+pub(super) fn render(snapshot: DaemonMetrics) -> Result<String, fmt::Error> {
     let mut registry = Registry::with_prefix("strongroom");
     registry.register_collector(Box::new(snapshot));
 
@@ -75,7 +77,7 @@ pub(super) fn render(snapshot: Figures) -> Result<String, fmt::Error> {
     Ok(text)
 }
 
-impl Collector for Figures {
+impl Collector for DaemonMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let version = Labels::new("version", env!("CARGO_PKG_VERSION"));
         write_family(&mut encoder, Gauge, "build_info", "The version of the daemon", [(version, 1)])?;
@@ -89,9 +91,9 @@ impl Collector for Figures {
     }
 }
 
-impl Figures {
+impl DaemonMetrics {
     fn write_daemon(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let problems = self.troubles.iter().flat_map(|(cluster, counts)| {
+        let problems = self.problems.iter().flat_map(|(cluster, counts)| {
             let labels = Labels::new("cluster", cluster.as_deref().unwrap_or_default());
             [
                 (labels.with("severity", "bad"), counts.bad),
@@ -115,7 +117,7 @@ impl Figures {
 
     fn write_clusters(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let served = self.labeled_clusters().map(|(labels, _)| (labels, 1));
-        let unavailable = self.unserved.iter().map(|name| (Labels::new("cluster", name), 0));
+        let unavailable = self.unavailable.iter().map(|name| (Labels::new("cluster", name), 0));
         let help = "Whether the daemon could open the cluster";
         write_family(encoder, Gauge, "cluster_served", help, served.chain(unavailable))?;
 
@@ -190,7 +192,7 @@ impl Figures {
         let mut family =
             encoder.encode_descriptor("request_duration", help, Some(&Unit::Seconds), Histogram)?;
 
-        for (labels, OperationFigures { requests, seconds, buckets, .. }) in self.labeled_operations() {
+        for (labels, OperationMetrics { requests, seconds, buckets, .. }) in self.labeled_operations() {
             // The snapshot isn't atomic, so a bucket may include a request that the total doesn't include
             // yet.
             let in_buckets: u64 = buckets.iter().map(|(_, count)| count).sum();
@@ -204,17 +206,17 @@ impl Figures {
         Ok(())
     }
 
-    fn labeled_clusters(&self) -> impl Iterator<Item = (Labels, &ClusterFigures)> {
+    fn labeled_clusters(&self) -> impl Iterator<Item = (Labels, &ClusterMetrics)> {
         self.clusters.iter().map(|cluster| (Labels::new("cluster", &cluster.name), cluster))
     }
 
-    fn labeled_nodes(&self) -> impl Iterator<Item = (Labels, &NodeFigures)> {
+    fn labeled_nodes(&self) -> impl Iterator<Item = (Labels, &NodeMetrics)> {
         self.labeled_clusters().flat_map(|(labels, cluster)| {
             cluster.nodes.iter().map(move |node| (labels.with("node", &node.node.to_string()), node))
         })
     }
 
-    fn labeled_operations(&self) -> impl Iterator<Item = (Labels, &OperationFigures)> {
+    fn labeled_operations(&self) -> impl Iterator<Item = (Labels, &OperationMetrics)> {
         self.labeled_nodes().flat_map(|(labels, node)| {
             node.operations.iter().map(move |(name, operation)| (labels.with("operation", name), operation))
         })
@@ -237,7 +239,7 @@ impl Labels {
 }
 
 /// Sums the errors of all operations on a node by return code. The result includes the [`PREDECLARED_CODES`].
-fn errors_by_code(node: &NodeFigures) -> BTreeMap<&'static str, u64> {
+fn errors_by_code(node: &NodeMetrics) -> BTreeMap<&'static str, u64> {
     let mut counts = BTreeMap::from(PREDECLARED_CODES.map(|code| (code, 0)));
     for (code, count) in node.operations.values().flat_map(|operation| &operation.codes) {
         *counts.entry(code).or_default() += count;
@@ -275,26 +277,31 @@ fn write_family(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::CertificateFigures;
+    use crate::CertificateMetrics;
 
     #[test]
     fn figures_follow_the_conventions() {
         let (buckets, codes) = (vec![(0.001, 2), (0.01, 1)], [("CKR_DATA_INVALID", 1)].into());
-        let figures = OperationFigures { requests: 4, errors: 1, codes, seconds: 0.5, buckets };
-        let operations = [("sign", figures.clone()), ("verify", figures)].into();
-        let own = NodeFigures {
+        let metrics = OperationMetrics { requests: 4, errors: 1, codes, seconds: 0.5, buckets };
+        let operations = [("sign", metrics.clone()), ("verify", metrics)].into();
+        let own = NodeMetrics {
             node: 1,
             is_up: true,
             connections: 3,
             clients: Some(Default::default()),
             operations,
         };
-        let nodes = vec![own, NodeFigures { node: 2, ..Default::default() }];
-        let cluster = ClusterFigures { name: "test".to_owned(), commits: 7, nodes, ..Default::default() };
-        let certificates = vec![CertificateFigures { kind: "xks_proxy", id: String::new(), end: 9 }];
-        let unserved = vec!["a\"b\\c\nd".to_owned()];
-        let text = render(Figures { clusters: vec![cluster], unserved, certificates, ..Default::default() })
-            .unwrap();
+        let nodes = vec![own, NodeMetrics { node: 2, ..Default::default() }];
+        let cluster = ClusterMetrics { name: "test".to_owned(), commits: 7, nodes, ..Default::default() };
+        let certificates = vec![CertificateMetrics { kind: "xks_proxy", id: String::new(), end: 9 }];
+        let unavailable = vec!["a\"b\\c\nd".to_owned()];
+        let text = render(DaemonMetrics {
+            clusters: vec![cluster],
+            unavailable,
+            certificates,
+            ..Default::default()
+        })
+        .unwrap();
         for line in [
             r#"strongroom_commits_total{cluster="test"} 7"#,
             r#"strongroom_cluster_served{cluster="a\"b\\c\nd"} 0"#,

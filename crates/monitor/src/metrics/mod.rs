@@ -18,9 +18,9 @@ use crate::Source;
 
 /// The running server that exposes the metrics at the path `/metrics`. Dropping the value stops the server.
 #[derive(Debug)]
-pub struct Metrics(Server);
+pub struct MetricsServer(Server);
 
-impl Metrics {
+impl MetricsServer {
     /// Starts the server, which reads the metrics from `source` for each scrape.
     ///
     /// # Errors
@@ -50,7 +50,7 @@ impl Exporter {
             return error_response(404, "the metrics are at /metrics\n");
         }
 
-        let Ok(open_metrics) = families::render(self.source.figures()) else {
+        let Ok(open_metrics) = families::render(self.source.metrics()) else {
             return error_response(500, "the metrics can't be written\n");
         };
         let format = Format::negotiate(request.headers);

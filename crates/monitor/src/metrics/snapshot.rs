@@ -1,6 +1,6 @@
 //! A snapshot of the daemon's state, from which the Prometheus metrics are rendered.
 //!
-//! Under `strongroom run`, each daemon in SoftHSM mode also saves its [`ClusterFigures`] to a file as JSON.
+//! Under `strongroom run`, each daemon in SoftHSM mode also saves its [`ClusterMetrics`] to a file as JSON.
 //! The run's own daemon reads those files, and adds up the counters of daemons that served the same slot.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,27 +19,27 @@ pub const OTHER_CODE: &str = "other";
 
 /// The values of all metrics of a daemon.
 #[derive(Clone, Debug, Default)]
-pub struct Figures {
+pub struct DaemonMetrics {
     /// The clusters that the daemon serves.
-    pub clusters: Vec<ClusterFigures>,
+    pub clusters: Vec<ClusterMetrics>,
     /// The names of the clusters that the daemon can't serve.
-    pub unserved: Vec<String>,
+    pub unavailable: Vec<String>,
     /// The certificates that belong to the daemon and not to a cluster.
-    pub certificates: Vec<CertificateFigures>,
+    pub certificates: Vec<CertificateMetrics>,
     /// The number of current problems, keyed by the cluster's name. The key `None` stands for the daemon
     /// itself.
-    pub troubles: BTreeMap<Option<String>, TroubleFigures>,
+    pub problems: BTreeMap<Option<String>, ProblemCounts>,
     /// The free space on the disk that holds the home directory, if it can be determined.
     pub free_bytes: Option<u64>,
     /// The number of calls to the AWS APIs, by operation and outcome.
-    pub aws_calls: Vec<AwsCallFigures>,
+    pub aws_calls: Vec<AwsCallMetrics>,
     /// The number of records that the trail (the log of AWS calls) has lost.
     pub lost_trail_records: u64,
 }
 
 /// The number of current problems of a cluster or the daemon, by severity.
 #[derive(Clone, Copy, Debug)]
-pub struct TroubleFigures {
+pub struct ProblemCounts {
     /// The number of problems that keep something from working.
     pub bad: u64,
     /// The number of problems that only need attention.
@@ -48,7 +48,7 @@ pub struct TroubleFigures {
 
 /// The number of calls to one AWS operation that had the same outcome.
 #[derive(Clone, Copy, Debug)]
-pub struct AwsCallFigures {
+pub struct AwsCallMetrics {
     /// The name of the API.
     pub service: &'static str,
     /// The name of the operation.
@@ -61,7 +61,7 @@ pub struct AwsCallFigures {
 
 /// The metrics of one cluster.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct ClusterFigures {
+pub struct ClusterMetrics {
     /// The cluster's name.
     pub name: String,
     /// The number of committed changes.
@@ -91,14 +91,14 @@ pub struct ClusterFigures {
     pub faults_happened: BTreeMap<&'static str, u64>,
     /// The cluster's certificates. They aren't saved with a snapshot.
     #[serde(skip)]
-    pub certificates: Vec<CertificateFigures>,
+    pub certificates: Vec<CertificateMetrics>,
     /// The cluster's nodes, including nodes on other machines.
-    pub nodes: Vec<NodeFigures>,
+    pub nodes: Vec<NodeMetrics>,
 }
 
 /// The metrics of one node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct NodeFigures {
+pub struct NodeMetrics {
     /// The node's number.
     pub node: u16,
     /// Whether the node is running and connected to its cluster.
@@ -106,15 +106,15 @@ pub struct NodeFigures {
     /// The number of open connections.
     pub connections: u64,
     /// The resources that the node's clients hold, or `None` if the node is on another machine.
-    pub clients: Option<ClientFigures>,
+    pub clients: Option<ClientMetrics>,
     /// The request statistics for each operation that the node has served, keyed by the operation's name.
     #[serde(deserialize_with = "deserialize_interned_keys")]
-    pub operations: BTreeMap<&'static str, OperationFigures>,
+    pub operations: BTreeMap<&'static str, OperationMetrics>,
 }
 
 /// The resources that clients hold on one node.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct ClientFigures {
+pub struct ClientMetrics {
     /// The number of connected processes.
     pub processes: u64,
     /// The number of valid logins of those processes.
@@ -129,7 +129,7 @@ pub struct ClientFigures {
 
 /// The statistics of one kind of request on one node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct OperationFigures {
+pub struct OperationMetrics {
     /// The number of requests.
     pub requests: u64,
     /// The number of requests that failed.
@@ -146,7 +146,7 @@ pub struct OperationFigures {
 
 /// The expiry date of one certificate.
 #[derive(Clone, Debug, Default)]
-pub struct CertificateFigures {
+pub struct CertificateMetrics {
     /// The purpose of the certificate, such as `xks_proxy`.
     pub kind: &'static str,
     /// The identifier that distinguishes certificates of the same kind. It's empty if the kind has only one.
@@ -155,7 +155,7 @@ pub struct CertificateFigures {
     pub end: u64,
 }
 
-impl ClusterFigures {
+impl ClusterMetrics {
     /// Adds the counters that an earlier daemon of the same token has saved. Gauges keep their current
     /// values.
     pub fn add_counters(&mut self, earlier: Self) {
@@ -172,7 +172,7 @@ impl ClusterFigures {
     }
 }
 
-impl OperationFigures {
+impl OperationMetrics {
     fn merge(&mut self, other: &Self) {
         self.requests = self.requests.saturating_add(other.requests);
         self.errors = self.errors.saturating_add(other.errors);

@@ -54,7 +54,7 @@ pub struct ListedCall {
 
 impl ListedCall {
     /// Creates a successful call without any details, for use with struct update syntax.
-    pub fn of(function: impl Into<Cow<'static, str>>, node: Option<NodeId>) -> Self {
+    pub fn new(function: impl Into<Cow<'static, str>>, node: Option<NodeId>) -> Self {
         Self {
             node,
             handle: None,
@@ -102,7 +102,7 @@ impl ListedCall {
     /// calls.
     fn without_details(self) -> Self {
         let Self { function, node, result, aws_result, fault, .. } = self;
-        Self { result, aws_result, fault, ..Self::of(function, node) }
+        Self { result, aws_result, fault, ..Self::new(function, node) }
     }
 }
 

@@ -74,7 +74,7 @@ struct CallHistory {
 
 /// The totals of the last few seconds, from which the console computes current rates.
 #[derive(Debug, Default)]
-pub struct Recent {
+pub struct RecentTotals {
     /// The number of seconds that the totals cover, which is at least 1.
     pub seconds: u64,
     /// The totals of the whole cluster.
@@ -85,7 +85,7 @@ pub struct Recent {
 
 /// A group of failed calls that have the same return code and the same cause.
 #[derive(Debug)]
-pub struct Errors {
+pub struct ErrorGroup {
     /// The most recent call in the group.
     pub latest: ListedCall,
     /// The time of the most recent call.
@@ -130,7 +130,7 @@ impl Timeline {
 
     /// Records whether any of the cluster's nodes on this machine responds to requests. While no node
     /// responds, the number of failed calls is unknown.
-    pub fn note_answering(&self, is_available: bool, now: Moment) {
+    pub fn record_availability(&self, is_available: bool, now: Moment) {
         let mut outages = self.outages.lock();
         if is_available {
             outages.end(now);
@@ -163,13 +163,13 @@ impl Timeline {
     /// Returns the totals of the last ten seconds, or `None` while no node responds.
     ///
     /// The period is shorter if measuring started, or an outage ended, less than ten seconds ago.
-    pub fn recent(&self, measured_since: Moment, now: Moment) -> Option<Recent> {
+    pub fn recent(&self, measured_since: Moment, now: Moment) -> Option<RecentTotals> {
         let counted_since = self.outages.lock().available_since()?.max(measured_since);
         let first_second = now.second().saturating_sub(RATE_WINDOW_SECONDS).max(counted_since.second());
         let seconds = now.second().saturating_sub(first_second).max(1);
 
         let recent_totals = self.lock_calls(now).recent_totals.clone();
-        let mut recent = Recent { seconds, ..Recent::default() };
+        let mut recent = RecentTotals { seconds, ..RecentTotals::default() };
         for (_, by_node) in recent_totals.iter().filter(|(second, _)| *second >= first_second) {
             for (node, totals) in by_node {
                 recent.all.merge(totals);
@@ -189,17 +189,17 @@ impl Timeline {
         &self,
         now: Moment,
         cause_of: impl Fn(&ListedCall, Moment) -> C,
-    ) -> Vec<(C, Errors)> {
+    ) -> Vec<(C, ErrorGroup)> {
         let failed = self.lock_calls(now).failed.clone();
         let pkcs11_errors =
             failed.newest_first().filter(|row| row.call.aws_result.is_none() && row.call.is_error());
 
-        let mut groups: BTreeMap<(u64, C), Errors> = BTreeMap::new();
+        let mut groups: BTreeMap<(u64, C), ErrorGroup> = BTreeMap::new();
         for row in pkcs11_errors {
             let moment = row.moment;
             let key = (row.call.result.0, cause_of(&row.call, moment));
             if now.since(moment) <= PROBLEM_WINDOW {
-                let group = groups.entry(key).or_insert_with(|| Errors {
+                let group = groups.entry(key).or_insert_with(|| ErrorGroup {
                     latest: row.call.clone(),
                     last: moment,
                     since: moment,

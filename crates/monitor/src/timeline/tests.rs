@@ -16,7 +16,7 @@ fn ms(ms: u64) -> Option<Duration> {
 
 fn sign(node: u16, key: &str) -> ListedCall {
     let (user, handle) = (Some("app".to_owned()), Some(Handle(key.len() as u64)));
-    ListedCall { user, handle, key: Some(key.to_owned()), ..ListedCall::of("C_Sign", Some(NodeId(node))) }
+    ListedCall { user, handle, key: Some(key.to_owned()), ..ListedCall::new("C_Sign", Some(NodeId(node))) }
 }
 
 fn failed(result: ReturnCode) -> ListedCall {
@@ -40,7 +40,7 @@ fn equal_calls_are_merged_and_filterable() {
         (400, failed(ReturnCode::SIGNATURE_INVALID)),
         (1100, sign(0, "tls")),
         (1200, sign(1, "Zahlungs-SCHLÜSSEL")),
-        (1300, ListedCall { user: Some("bob".to_owned()), ..ListedCall::of("C_Login", Some(NodeId(0))) }),
+        (1300, ListedCall { user: Some("bob".to_owned()), ..ListedCall::new("C_Login", Some(NodeId(0))) }),
     ] {
         timeline.add(call, at(time), ms(1));
     }
@@ -147,13 +147,13 @@ fn errors_are_unknown_while_no_node_answers() {
     let timeline = Timeline::default();
     let uncounted = |now| timeline.plots(60, None, EPOCH, at(now))["uncounted"].clone();
 
-    timeline.note_answering(false, at(1500));
-    timeline.note_answering(false, at(2500));
+    timeline.record_availability(false, at(1500));
+    timeline.record_availability(false, at(2500));
     assert!(timeline.recent(at(0), at(3000)).is_none());
     assert_eq!(uncounted(3000), json!([false, true, true]));
 
     // The seconds of the outage don't lower the rates after it.
-    timeline.note_answering(true, at(3200));
+    timeline.record_availability(true, at(3200));
     assert_eq!(timeline.recent(at(0), at(5000)).unwrap().seconds, 2);
     assert_eq!(uncounted(5000), json!([false, true, true, true, false]));
 }

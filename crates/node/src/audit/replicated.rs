@@ -46,7 +46,7 @@ fn object_event(replica: &Replica, handle: Handle, new: Option<&Record>) -> Opti
     let opcode = match (old, new) {
         (None, Some(Record::Object(_))) => opcode::INSERT_MASKED_OBJECT_USER,
         (Some(_), None) => opcode::DESTROY_OBJECT,
-        (Some(old), Some(Record::Object(new))) if old.terms != new.terms => opcode::SHARE_OBJECT,
+        (Some(old), Some(Record::Object(new))) if old.acl != new.acl => opcode::SHARE_OBJECT,
         (Some(_), Some(Record::Object(_))) => opcode::MODIFY_OBJECT,
         _ => return None,
     };

@@ -2,7 +2,7 @@
 
 use strongroom_crypto::{self as crypto, Encapsulated};
 use strongroom_model::{
-    AttributeType as A, Attributes, Blob, Handle, KeyTerms, KeyType, Mechanism, ObjectClass, ObjectInfo,
+    AttributeType as A, Attributes, Blob, Handle, KeyAcl, KeyType, Mechanism, ObjectClass, ObjectInfo,
     Result, ck,
 };
 use strongroom_wire::Response;
@@ -29,7 +29,7 @@ impl Caller<'_> {
 
         let key = public_key.into_key(self)?;
         let Encapsulated { ciphertext, secret } = crypto::encapsulate(&key, mechanism)?;
-        let object = self.store_shared_secret(key_type, &template, secret, KeyTerms::default())?;
+        let object = self.store_shared_secret(key_type, &template, secret, KeyAcl::default())?;
         Ok(Response::Encapsulated { object, ciphertext })
     }
 
@@ -92,7 +92,7 @@ impl Caller<'_> {
         key_type: KeyType,
         template: &Attributes,
         mut secret: Blob,
-        acl: KeyTerms,
+        acl: KeyAcl,
     ) -> Result<ObjectInfo> {
         let requested_len = template.ulong(A::VALUE_LEN).and_then(|len| usize::try_from(len).ok());
         if let Some(len) = requested_len.or(key_type.only_len())

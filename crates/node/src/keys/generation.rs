@@ -2,7 +2,7 @@
 
 use strongroom_crypto::{self as crypto, Key, real_key_type};
 use strongroom_model::{
-    Algorithm, AttributeType as A, Attributes, Error, KeyTerms, KeyType, Mechanism, MechanismSpec,
+    Algorithm, AttributeType as A, Attributes, Error, KeyAcl, KeyType, Mechanism, MechanismSpec,
     MechanismType, ObjectClass, ObjectInfo, Result, ReturnCode, ck,
 };
 use strongroom_wire::Response;
@@ -59,10 +59,10 @@ impl Caller<'_> {
         let object = self.build_generated_key(subject, mechanism, &template, &material, key)?;
         let info = self.store(object.with_acl(acl))?;
 
-        if generated.written.is_empty() {
+        if generated.output.is_empty() {
             return Ok(Response::Object(info));
         }
-        Ok(Response::Derived { keys: vec![info], written: generated.written })
+        Ok(Response::Derived { keys: vec![info], written: generated.output })
     }
 
     fn generate_parameters(
@@ -161,7 +161,7 @@ impl Caller<'_> {
         key_type: KeyType,
         public: &Attributes,
         private: &Attributes,
-    ) -> Result<KeyTerms> {
+    ) -> Result<KeyAcl> {
         for (class, template) in [(ObjectClass::PublicKey, public), (ObjectClass::PrivateKey, private)] {
             check_class(template, class)?;
             check_key_type(template, mechanism, key_type)?;

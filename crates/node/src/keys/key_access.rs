@@ -149,7 +149,7 @@ impl Caller<'_> {
     /// Only signing and decryption can be preceded by such a login. Other operations are rejected, unless the
     /// node imitates SoftHSM, which allows them without the login.
     fn consume_context_login(&self, handle: Handle, usage: A) -> Result<()> {
-        if self.extras.is_rehearsal {
+        if self.extras.is_dry_run {
             return Ok(());
         }
 
@@ -268,7 +268,7 @@ impl AuthorizedKey {
     /// Returns the key for one use, and consumes the approval that the use needs.
     pub(crate) fn into_key(self, caller: &Caller<'_>) -> Result<Arc<Key>> {
         caller.stop_if_dry_run()?;
-        caller.consume_approvals(&[(self.handle, Service::KeyUsage, self.object.terms.use_quorum)])?;
+        caller.consume_approvals(&[(self.handle, Service::KeyUsage, self.object.acl.use_quorum)])?;
         Ok(self.key)
     }
 
@@ -276,7 +276,7 @@ impl AuthorizedKey {
     pub(crate) fn into_keys(keys: Vec<Self>, caller: &Caller<'_>) -> Result<Vec<Arc<Key>>> {
         caller.stop_if_dry_run()?;
 
-        let quorums = keys.iter().map(|key| (key.handle, Service::KeyUsage, key.object.terms.use_quorum));
+        let quorums = keys.iter().map(|key| (key.handle, Service::KeyUsage, key.object.acl.use_quorum));
         caller.consume_approvals(&quorums.collect::<Vec<_>>())?;
         Ok(keys.into_iter().map(|authorized| authorized.key).collect())
     }
@@ -292,7 +292,7 @@ impl AuthorizedKey {
 
         let keys = [(self.handle, &*self.object)].into_iter().chain(target);
         let quorums = keys.map(|(handle, object)| {
-            let (service, required) = object.terms.wrap_quorum();
+            let (service, required) = object.acl.wrap_quorum();
             (handle, service, required)
         });
         caller.consume_approvals(&quorums.collect::<Vec<_>>())?;
@@ -303,7 +303,7 @@ impl AuthorizedKey {
 impl StoredObject {
     /// Returns whether using or managing the key needs approvals.
     pub(crate) fn is_quorum_protected(&self) -> bool {
-        self.terms.manage_quorum > 1 || self.terms.use_quorum > 1
+        self.acl.manage_quorum > 1 || self.acl.use_quorum > 1
     }
 }
 
@@ -337,7 +337,7 @@ impl KeyRole {
 mod tests {
     use strongroom_model::Attributes;
 
-    use strongroom_model::KeyTerms;
+    use strongroom_model::KeyAcl;
 
     use super::*;
 
@@ -356,9 +356,9 @@ mod tests {
             (2, 3, true, (KeyManagement, 3)),
             (3, 2, true, (KeyManagement, 3)),
         ] {
-            let terms = KeyTerms { share_with: Vec::new(), manage_quorum, use_quorum };
-            let key = StoredObject::built_in(Attributes::new()).with_acl(terms);
-            let found = (key.is_quorum_protected(), key.terms.wrap_quorum());
+            let acl = KeyAcl { share_with: Vec::new(), manage_quorum, use_quorum };
+            let key = StoredObject::built_in(Attributes::new()).with_acl(acl);
+            let found = (key.is_quorum_protected(), key.acl.wrap_quorum());
             assert_eq!(found, (is_protected, expected), "{manage_quorum}, {use_quorum}");
         }
     }

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use strongroom_model::{
-    Error, Handle, KeyTerms, ObjectClass, Profile, Quirk, Result, ReturnCode, Role, Service, UserName,
+    Error, Handle, KeyAcl, ObjectClass, Profile, Quirk, Result, ReturnCode, Role, Service, UserName,
 };
 use strongroom_wire::{Ownership, QuorumSettings, Request, Response};
 
@@ -64,14 +64,14 @@ impl Caller<'_> {
     ) -> Option<(RecordKey, Expect)> {
         let key = RecordKey::User(Role::CryptoUser, user.clone());
         let version = replica.version(&key)?;
-        let is_stale = self.node.cluster_handle.must_not_be_stale(std::slice::from_ref(&key)).is_err();
+        let is_stale = self.node.cluster_handle.check_not_stale(std::slice::from_ref(&key)).is_err();
         Some((key, if is_stale { Expect::Present } else { Expect::Version(version) }))
     }
 
     /// Returns the owner and the ACL of an object that the caller can see.
     pub(crate) fn ownership(&self, handle: Handle) -> Result<Response> {
         let object = self.locate(handle)?.object;
-        Ok(Response::Ownership(Ownership { owner: object.owner.clone(), terms: object.terms.clone() }))
+        Ok(Response::Ownership(Ownership { owner: object.owner.clone(), acl: object.acl.clone() }))
     }
 
     /// Validates and returns the ACL that the request has for a new key. Most requests have an empty ACL.
@@ -80,10 +80,10 @@ impl Caller<'_> {
     ///
     /// `CKR_USER_NOT_LOGGED_IN` unless the caller is a crypto user. `CKR_ARGUMENTS_BAD` for an invalid ACL,
     /// with AWS CloudHSM's message where that message is known.
-    pub(crate) fn requested_acl(&self, class: ObjectClass, on_token: bool) -> Result<KeyTerms> {
-        let acl = &self.extras.terms;
+    pub(crate) fn requested_acl(&self, class: ObjectClass, on_token: bool) -> Result<KeyAcl> {
+        let acl = &self.extras.acl;
         if acl.is_empty() {
-            return Ok(KeyTerms::default());
+            return Ok(KeyAcl::default());
         }
 
         let owner = match self.crypto_user() {
@@ -119,7 +119,7 @@ impl Caller<'_> {
         Ok(acl.clone())
     }
 
-    fn check_quorum_values(&self, acl: &KeyTerms) -> Result<()> {
+    fn check_quorum_values(&self, acl: &KeyAcl) -> Result<()> {
         if max_quorum(acl) > QuorumSettings::MAX {
             return Err(invalid_value());
         }
@@ -127,12 +127,12 @@ impl Caller<'_> {
         // CloudHSM requires that either both quorum values are above 1, or neither is. AWS's guide doesn't
         // mention this rule, but it was observed on a real cluster.
         if self.profile == Profile::CloudHsm && (acl.manage_quorum > 1) != (acl.use_quorum > 1) {
-            return Err(Error::verbatim(ReturnCode::ARGUMENTS_BAD, KeyTerms::QUORUM_TOO_LOW));
+            return Err(Error::verbatim(ReturnCode::ARGUMENTS_BAD, KeyAcl::QUORUM_TOO_LOW));
         }
         Ok(())
     }
 
-    fn check_sharee_count(&self, acl: &KeyTerms) -> Result<()> {
+    fn check_sharee_count(&self, acl: &KeyAcl) -> Result<()> {
         if self.profile_settings.has(Quirk::SharingLimits) && acl.share_with.len() > MAX_CLOUDHSM_SHAREES {
             let message = format!("CloudHSM shares a key with at most {MAX_CLOUDHSM_SHAREES} users");
             return Err(Quirk::SharingLimits.refusal(ReturnCode::ARGUMENTS_BAD, message));
@@ -141,7 +141,7 @@ impl Caller<'_> {
     }
 
     /// Returns a key's ACL with one more user.
-    fn acl_with_user(&self, replica: &Replica, key: &StoredObject, user: &UserName) -> Result<KeyTerms> {
+    fn acl_with_user(&self, replica: &Replica, key: &StoredObject, user: &UserName) -> Result<KeyAcl> {
         let Some(owner) = &key.owner else {
             return Err(bad_arguments("the key has no owner, so everybody can use it"));
         };
@@ -150,7 +150,7 @@ impl Caller<'_> {
             return Err(bad_arguments(format!("the key is already shared with {user}")));
         }
 
-        let mut acl = key.terms.clone();
+        let mut acl = key.acl.clone();
         acl.share_with.push(user.clone());
         self.check_sharee_count(&acl)?;
         Ok(acl)
@@ -181,9 +181,9 @@ impl Caller<'_> {
     ///
     /// `CKR_ACTION_PROHIBITED` if `base` is quorum-protected and the derived key is a session key, which
     /// can't have quorum values.
-    pub(crate) fn inherited_acl(&self, base: &StoredObject, on_token: bool) -> Result<KeyTerms> {
+    pub(crate) fn inherited_acl(&self, base: &StoredObject, on_token: bool) -> Result<KeyAcl> {
         if !base.is_quorum_protected() {
-            return Ok(KeyTerms::default());
+            return Ok(KeyAcl::default());
         }
         if !on_token {
             return Err(Error::new(
@@ -194,7 +194,7 @@ impl Caller<'_> {
 
         // The caller owns the derived key, and shares it with all other users of the base key.
         let share_with = base.users().filter(|user| self.crypto_user() != Some(user)).cloned().collect();
-        Ok(KeyTerms { share_with, ..base.terms.clone() })
+        Ok(KeyAcl { share_with, ..base.acl.clone() })
     }
 
     /// Checks that a request has an ACL only if it generates, unwraps or imports a key.
@@ -206,7 +206,7 @@ impl Caller<'_> {
                 | Request::Unwrap { .. }
                 | Request::Create { .. }
         );
-        if accepts_acl || self.extras.terms.is_empty() {
+        if accepts_acl || self.extras.acl.is_empty() {
             return Ok(());
         }
 
@@ -218,12 +218,12 @@ impl Caller<'_> {
 }
 
 /// Returns the larger of a key's two quorum values.
-pub(crate) fn max_quorum(acl: &KeyTerms) -> u8 {
+pub(crate) fn max_quorum(acl: &KeyAcl) -> u8 {
     acl.manage_quorum.max(acl.use_quorum)
 }
 
 /// Returns whether a key has enough users to reach both of its quorum values. The owner can also approve.
-pub(crate) fn has_enough_approvers(acl: &KeyTerms) -> bool {
+pub(crate) fn has_enough_approvers(acl: &KeyAcl) -> bool {
     let approvers = 1 + acl.share_with.len();
     approvers >= usize::from(max_quorum(acl))
 }
@@ -251,8 +251,8 @@ fn check_shareable(Located { object, version }: &Located) -> Result<()> {
 }
 
 /// Returns a key's ACL without a user.
-fn acl_without_user(key: &StoredObject, user: &UserName) -> Result<KeyTerms> {
-    let mut acl = key.terms.clone();
+fn acl_without_user(key: &StoredObject, user: &UserName) -> Result<KeyAcl> {
+    let mut acl = key.acl.clone();
     let Ok(position) = acl.share_with.binary_search(user) else {
         return Err(bad_arguments(format!("the key isn't shared with {user}")));
     };

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use strongroom_crypto::Key;
 use strongroom_model::{
-    AttributeType as A, Attributes, Error, Handle, KeyTerms, ObjectClass, ObjectInfo, ObjectLocation,
-    Profile, Result, ReturnCode, Role, limits,
+    AttributeType as A, Attributes, Error, Handle, KeyAcl, ObjectClass, ObjectInfo, ObjectLocation, Profile,
+    Result, ReturnCode, Role, limits,
 };
 use strongroom_wire::Response;
 
@@ -32,7 +32,7 @@ struct NewSessionObject {
 impl Caller<'_> {
     /// Runs the checks that don't need the key material: whether the caller can create such an object,
     /// whether the request's ACL is valid, and whether the limits allow the object. Returns the ACL.
-    pub(crate) fn check_creation(&self, class: ObjectClass, template: &Attributes) -> Result<KeyTerms> {
+    pub(crate) fn check_creation(&self, class: ObjectClass, template: &Attributes) -> Result<KeyAcl> {
         let on_token = template.bool(A::TOKEN) == Some(true);
         if on_token {
             self.require_cluster_state()?;
@@ -264,7 +264,7 @@ fn check_users_exist(replica: &Replica, object: &StoredObject) -> Result<()> {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, message));
     }
 
-    for user in &object.terms.share_with {
+    for user in &object.acl.share_with {
         check_sharee(replica, owner, user)?;
     }
     Ok(())

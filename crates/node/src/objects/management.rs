@@ -167,7 +167,7 @@ impl Caller<'_> {
             self.check_unowned_limit(replica, 0, new.size().saturating_sub(old.object.size()))?;
 
             // An officer who marks a key as trusted doesn't need the key's quorum.
-            let required = if self.may(Permission::MarkTrusted) { 0 } else { old.object.terms.manage_quorum };
+            let required = if self.may(Permission::MarkTrusted) { 0 } else { old.object.acl.manage_quorum };
             let approval = self.check_approval(replica, Service::KeyManagement, Some(handle), required)?;
             let constraints = if template.contains(A::ID) {
                 self.unique_id_constraints(replica, handle, &new)?

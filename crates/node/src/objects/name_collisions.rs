@@ -56,7 +56,7 @@ fn visible_collisions(objects: Vec<&StoredObject>) -> Vec<(ObjectClass, Vec<User
     let (private, public): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| object.is(A::PRIVATE));
     let mut collisions = colliding_classes(public.into_iter());
 
-    let sharees: BTreeSet<_> = private.iter().flat_map(|object| &object.terms.share_with).collect();
+    let sharees: BTreeSet<_> = private.iter().flat_map(|object| &object.acl.share_with).collect();
     for user in sharees {
         let usable = private.iter().copied().filter(|object| object.has_user(user));
         collisions.extend(colliding_classes(usable));

@@ -6,7 +6,7 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_crypto::{Key, random, real_key_type};
 use strongroom_formats::{Unreadable, v2};
 use strongroom_model::{
-    AttributeType as A, Attributes, Error, Handle, KeyTerms, KeyType, ObjectClass, ObjectInfo, Result,
+    AttributeType as A, Attributes, Error, Handle, KeyAcl, KeyType, ObjectClass, ObjectInfo, Result,
     ReturnCode, Usage, UserName, Value, hex, leniency, limits,
 };
 use strongroom_wire::AttributeResult;
@@ -29,7 +29,7 @@ pub struct StoredObject {
     pub owner: Option<UserName>,
     /// The users with whom the object is shared, sorted by name, and the quorum values for its management and
     /// use.
-    pub terms: KeyTerms,
+    pub acl: KeyAcl,
     /// All attributes except the key material.
     pub(crate) attributes: Attributes,
     key_material: KeyMaterial,
@@ -67,14 +67,8 @@ impl StoredObject {
         let key_material = KeyMaterial::seal(masking.ring().current(), id.as_bytes(), secrets);
         let parsed_key = key.map_or_else(OnceLock::new, |key| OnceLock::from(Arc::new(key)));
 
-        let object = Self {
-            owner,
-            terms: KeyTerms::default(),
-            attributes,
-            key_material,
-            parsed_key,
-            provenance: None,
-        };
+        let object =
+            Self { owner, acl: KeyAcl::default(), attributes, key_material, parsed_key, provenance: None };
         if object.size() > leniency::max_size(limits::MAX_OBJECT) {
             return Err(too_large());
         }
@@ -85,7 +79,7 @@ impl StoredObject {
     pub(crate) fn built_in(attributes: Attributes) -> Self {
         Self {
             owner: None,
-            terms: KeyTerms::default(),
+            acl: KeyAcl::default(),
             attributes,
             key_material: KeyMaterial::default(),
             parsed_key: OnceLock::new(),
@@ -101,7 +95,7 @@ impl StoredObject {
 
         Ok(Self {
             owner: owner.map(parse_user_name).transpose()?,
-            terms: KeyTerms { share_with, manage_quorum, use_quorum },
+            acl: KeyAcl { share_with, manage_quorum, use_quorum },
             attributes,
             key_material: key_material.into(),
             parsed_key: OnceLock::new(),
@@ -111,8 +105,8 @@ impl StoredObject {
 
     /// Converts the object to its stored form, which omits the parsed key and the provenance.
     pub(crate) fn to_stored(&self) -> v2::Object {
-        let Self { owner, terms, attributes, key_material, parsed_key: _, provenance: _ } = self;
-        let KeyTerms { share_with, manage_quorum, use_quorum } = terms;
+        let Self { owner, acl, attributes, key_material, parsed_key: _, provenance: _ } = self;
+        let KeyAcl { share_with, manage_quorum, use_quorum } = acl;
 
         v2::Object {
             owner: owner.as_ref().map(UserName::to_string),
@@ -128,7 +122,7 @@ impl StoredObject {
     pub(crate) fn with_attributes(&self, attributes: Attributes) -> Self {
         Self {
             owner: self.owner.clone(),
-            terms: self.terms.clone(),
+            acl: self.acl.clone(),
             attributes,
             key_material: self.key_material.clone(),
             parsed_key: self.parsed_key.clone(),
@@ -168,19 +162,19 @@ impl StoredObject {
     }
 
     /// Replaces the object's ACL. The names are sorted, so that [`Self::has_user`] can use a binary search.
-    pub(crate) fn with_acl(self, mut acl: KeyTerms) -> Self {
+    pub(crate) fn with_acl(self, mut acl: KeyAcl) -> Self {
         acl.share_with.sort_unstable();
-        Self { terms: acl, ..self }
+        Self { acl, ..self }
     }
 
     /// Returns a copy of the object with another ACL.
-    pub(crate) fn clone_with_acl(&self, acl: KeyTerms) -> Self {
+    pub(crate) fn clone_with_acl(&self, acl: KeyAcl) -> Self {
         self.with_attributes(self.attributes.clone()).with_acl(acl)
     }
 
     /// Returns the object's owner, followed by the users with whom the object is shared.
     pub(crate) fn users(&self) -> impl Iterator<Item = &UserName> {
-        self.owner.iter().chain(&self.terms.share_with)
+        self.owner.iter().chain(&self.acl.share_with)
     }
 
     /// Returns whether a crypto user owns the object, or the object is shared with the user.
@@ -188,7 +182,7 @@ impl StoredObject {
     /// The time barely depends on the number of users, so it doesn't reveal that a hidden object exists
     /// (docs/reference/attacks.md, A28).
     pub(crate) fn has_user(&self, user: &UserName) -> bool {
-        self.owner.as_ref() == Some(user) || self.terms.share_with.binary_search(user).is_ok()
+        self.owner.as_ref() == Some(user) || self.acl.share_with.binary_search(user).is_ok()
     }
 
     /// Returns all attributes, including the unsealed key material.
@@ -362,7 +356,7 @@ impl StoredObject {
 
     /// Returns the approximate size of the object in bytes.
     pub(crate) fn size(&self) -> usize {
-        let acl_size: usize = self.terms.share_with.iter().map(|name| 1 + name.as_str().len()).sum();
+        let acl_size: usize = self.acl.share_with.iter().map(|name| 1 + name.as_str().len()).sum();
         attributes_size(&self.attributes) + self.key_material.len() + acl_size
     }
 

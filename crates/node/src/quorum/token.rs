@@ -74,8 +74,8 @@ pub(super) fn required_approvals(
     key: Option<&StoredObject>,
 ) -> u8 {
     match service {
-        Service::KeyManagement => key.map_or(1, |key| key.terms.manage_quorum),
-        Service::KeyUsage => key.map_or(1, |key| key.terms.use_quorum),
+        Service::KeyManagement => key.map_or(1, |key| key.acl.manage_quorum),
+        Service::KeyUsage => key.map_or(1, |key| key.acl.use_quorum),
         service => settings.of(service).unwrap_or(1),
     }
 }

@@ -14,7 +14,7 @@ use crate::audit::{AuditedRequest, is_failed_login, opcode};
 use crate::node::Node;
 use crate::quorum::{DETACHED, VerifiedApprovals};
 use crate::sessions::process_group::{ProcessGroup, SessionId};
-use crate::state::{Admission, Revision};
+use crate::state::{Revision, TicketAuthorization};
 use crate::users::ConnectionId;
 use crate::users::permissions::Permission;
 use crate::users::ticket::Principal;
@@ -32,7 +32,7 @@ pub struct Connection {
     /// The user who is logged in, if any.
     principal: Option<Principal>,
     /// The cluster's authorization of the principal's ticket.
-    authorization: Admission,
+    authorization: TicketAuthorization,
     connection_id: ConnectionId,
     /// Whether the current request can use the cluster's state.
     pub(crate) staleness: RequestStaleness,
@@ -61,7 +61,7 @@ impl Connection {
             hello,
             peer: None,
             principal: None,
-            authorization: Admission::default(),
+            authorization: TicketAuthorization::default(),
             connection_id,
             staleness: RequestStaleness::default(),
             approvals: VerifiedApprovals::default(),
@@ -165,13 +165,13 @@ impl Connection {
     /// Ensures that the node can't miss a logout of the connection's ticket. Returns `false` on failure.
     fn authorize_ticket(&mut self) -> bool {
         let Some(principal) = &self.principal else { return true };
-        self.node.cluster_handle.admit(&principal.origin(), &mut self.authorization)
+        self.node.cluster_handle.authorize_ticket(&principal.origin(), &mut self.authorization)
     }
 
     fn set_principal(&mut self, principal: Option<Principal>) {
         self.node.auth.connected_users.set(&self.connection_id, principal.as_ref());
         self.principal = principal;
-        self.authorization = Admission::default();
+        self.authorization = TicketAuthorization::default();
     }
 
     /// Returns a reply that rejects the request, and lets the client retry on another node.
@@ -189,7 +189,7 @@ impl Connection {
         }
 
         let properties = RequestProperties::for_request(&request, self.principal.as_ref());
-        let result = if extras.is_rehearsal {
+        let result = if extras.is_dry_run {
             self.handle_dry_run(&properties, session, extras, request)
         } else if properties.audit.is_none() && !has_approvals {
             self.dispatch(&properties, session, extras, request)
@@ -347,7 +347,7 @@ impl Connection {
             Request::ChangePasswordAndDeregister(login) => caller.change_password(&login, true),
             Request::ListUsers => Ok(caller.list_users()),
             Request::Find { template, after, limit } => caller.find(&template, after, limit),
-            Request::FindNamesakes { template, after, limit } => {
+            Request::FindDuplicates { template, after, limit } => {
                 caller.find_duplicates(&template, after, limit)
             }
             Request::Object { handle } => caller.object_info(handle),
@@ -388,7 +388,7 @@ impl Connection {
                 self.process_group.close_session(caller.session);
                 Ok(Response::Done)
             }
-            Request::Announce(call) => Ok(caller.call_names(&call)),
+            Request::Notify(call) => Ok(caller.call_names(&call)),
             // The daemon handles these requests, so the node only acknowledges them.
             Request::Record(_) | Request::Ping | Request::ReportFailure(_) | Request::LastRemoval => {
                 Ok(Response::Done)

@@ -105,7 +105,7 @@ impl Caller<'_> {
     ///
     /// An error with the code `CKR_OK` if the request is a dry run, so that `?` leaves the handler.
     pub(crate) fn stop_if_dry_run(&self) -> Result<()> {
-        if self.extras.is_rehearsal { Err(ReturnCode::OK.into()) } else { Ok(()) }
+        if self.extras.is_dry_run { Err(ReturnCode::OK.into()) } else { Ok(()) }
     }
 
     /// Returns the reason why the request's keys allow no forecast, if there is such a reason.

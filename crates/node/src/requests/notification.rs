@@ -4,7 +4,7 @@
 //! the user and the key of such a call, and to end a login.
 
 use strongroom_model::{AttributeType as A, Handle, KeyType, Result};
-use strongroom_wire::{AnnouncedCall, Extras, Request, Response};
+use strongroom_wire::{CallNotification, Extras, Request, Response};
 
 use super::connection::{Connection, NO_SESSION};
 use crate::access::Caller;
@@ -36,7 +36,7 @@ impl Connection {
 
 impl Caller<'_> {
     /// Returns the user's name and the key's label, by which a fault plan matches a call.
-    pub(crate) fn call_names(&self, call: &AnnouncedCall) -> Response {
+    pub(crate) fn call_names(&self, call: &CallNotification) -> Response {
         Response::CallNames {
             user: self.principal.map(|principal| principal.user.clone()),
             key: call.key.and_then(|handle| self.key_label(handle)),

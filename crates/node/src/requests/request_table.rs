@@ -49,7 +49,7 @@ impl RequestProperties {
             Request::Info => (P::ReadClusterInfo, Nothing, None),
             Request::Mechanisms => (P::ReadClusterInfo, Nothing, None),
             Request::CloseSession => (P::ReadClusterInfo, Nothing, None),
-            Request::Announce(_) => (P::ReadClusterInfo, Nothing, None),
+            Request::Notify(_) => (P::ReadClusterInfo, Nothing, None),
             Request::Ping => (P::ReadClusterInfo, Nothing, None),
             Request::Record(_) => (P::ReadClusterInfo, Nothing, None),
             Request::ReportFailure(_) => (P::ReadClusterInfo, Nothing, None),
@@ -140,7 +140,7 @@ impl RequestProperties {
 
             // Objects.
             Request::Find { .. } => (P::FindObjects, NamedObjects, None),
-            Request::FindNamesakes { .. } => (P::FindObjects, NamedObjects, None),
+            Request::FindDuplicates { .. } => (P::FindObjects, NamedObjects, None),
             Request::Object { .. } => (P::FindObjects, NamedObjects, None),
             Request::GetAttributes { .. } => (P::FindObjects, NamedObjects, None),
             Request::ObjectSize { .. } => (P::FindObjects, NamedObjects, None),

@@ -15,7 +15,7 @@ use strongroom_wire::Readiness;
 
 use crate::access::Caller;
 use crate::node::Node;
-use crate::state::{Admission, RecordKey, Revision, TicketOrigin};
+use crate::state::{RecordKey, Revision, TicketAuthorization, TicketOrigin};
 use crate::users::ticket::Principal;
 
 /// Tracks, for one request, whether the node can use the cluster's state, and which revision the response
@@ -96,8 +96,8 @@ impl Caller<'_> {
     /// [`Readiness::Disconnected`].
     pub(crate) fn require_logouts(&self) -> Result<()> {
         let origin = TicketOrigin { process_group: self.hello.process_group, machine: None };
-        let has_logouts =
-            self.staleness.connected && self.node.cluster_handle.admit(&origin, &mut Admission::default());
+        let has_logouts = self.staleness.connected
+            && self.node.cluster_handle.authorize_ticket(&origin, &mut TicketAuthorization::default());
         if has_logouts || self.profile == Profile::CloudHsm {
             return Ok(());
         }
@@ -135,7 +135,7 @@ impl Node {
         }
 
         let (role, name) = principal.role_and_name();
-        self.cluster_handle.must_not_be_stale(&[RecordKey::User(role, name)]).err()
+        self.cluster_handle.check_not_stale(&[RecordKey::User(role, name)]).err()
     }
 
     fn disconnected_error(&self, consequence: &str) -> Error {

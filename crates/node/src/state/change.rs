@@ -2,7 +2,7 @@
 
 use strongroom_model::{Error, Handle, Role, UserName};
 
-use super::{Admission, CommitConstraint, Record, RecordKey, TicketOrigin};
+use super::{CommitConstraint, Record, RecordKey, TicketAuthorization, TicketOrigin};
 
 /// The number of a committed change. A record's version is the revision that last wrote it.
 pub type Revision = u64;
@@ -77,7 +77,7 @@ impl Change {
 
     /// Adds a constraint that the state must meet after the change.
     #[must_use]
-    pub fn demanding(mut self, constraint: CommitConstraint) -> Self {
+    pub fn with_constraint(mut self, constraint: CommitConstraint) -> Self {
         self.constraints.push(constraint);
         self
     }
@@ -108,7 +108,7 @@ pub trait ClusterHandle: Send + Sync {
     /// Makes a change durable, and applies it to all connected nodes, including this node, before returning.
     ///
     /// The caller must not hold a lock on the node's replica. The commit of a logout doesn't wait for other
-    /// machines: the caller must use [`Self::settle_logout`] for that.
+    /// machines: the caller must use [`Self::sync_logout`] for that.
     ///
     /// # Errors
     ///
@@ -144,7 +144,7 @@ pub trait ClusterHandle: Send + Sync {
 
     /// Returns the latest revision that has reached every node that may respond to clients. The node calls
     /// this method for each request.
-    fn settled(&self) -> Revision {
+    fn synced_revision(&self) -> Revision {
         Revision::MAX
     }
 
@@ -153,7 +153,7 @@ pub trait ClusterHandle: Send + Sync {
     /// A response that reveals the revision must not be sent earlier. Otherwise a client could see a change
     /// on one node, and then miss the change on another node. Other machines may still be missing logouts
     /// when this method returns.
-    fn settle(&self, _revision: Revision) {}
+    fn sync(&self, _revision: Revision) {}
 
     /// Returns the ID of this machine, if the cluster can span several machines.
     fn machine(&self) -> Option<[u8; 16]> {
@@ -165,20 +165,20 @@ pub trait ClusterHandle: Send + Sync {
     ///
     /// The node calls this method for each request with a login. The method is slow only the first time that
     /// it gets an `_authorization`. The caller must not hold a lock on the node's replica.
-    fn admit(&self, _origin: &TicketOrigin, _authorization: &mut Admission) -> bool {
+    fn authorize_ticket(&self, _origin: &TicketOrigin, _authorization: &mut TicketAuthorization) -> bool {
         true
     }
 
     /// Waits until the revision of a ticket's logout has reached every node that may accept the ticket.
     /// [`Revision::MAX`] means the latest revision.
-    fn settle_logout(&self, _revision: Revision, _origin: &TicketOrigin) {}
+    fn sync_logout(&self, _revision: Revision, _origin: &TicketOrigin) {}
 
     /// Checks that this node has the current versions of the given user and policy records.
     ///
     /// # Errors
     ///
     /// `CKR_FUNCTION_FAILED` if the node missed a change of one of the records while it was disconnected.
-    fn must_not_be_stale(&self, _keys: &[RecordKey]) -> Result<(), Error> {
+    fn check_not_stale(&self, _keys: &[RecordKey]) -> Result<(), Error> {
         Ok(())
     }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use strongroom_crypto::seal::SealingKey;
-use strongroom_formats::v2::{FormerKey, FormerKeys};
+use strongroom_formats::v2::{PreviousKey, PreviousKeys};
 use strongroom_model::{Blob, Result};
 
 use super::Record;
@@ -54,7 +54,7 @@ impl MaskingKeys {
     /// # Errors
     ///
     /// `CKR_DEVICE_ERROR` if a key has a wrong length.
-    pub fn adopt(&self, current: &Blob, stored: &FormerKeys) -> Result<()> {
+    pub fn adopt(&self, current: &Blob, stored: &PreviousKeys) -> Result<()> {
         let outgoing = parse_keys(&stored.masking)?;
         let mut new = MaskingKeySet {
             outgoing_tickets: outgoing.iter().map(MaskingKeySet::ticket_key).collect(),
@@ -148,6 +148,6 @@ impl MaskingKeySet {
     }
 }
 
-fn parse_keys(stored: &[FormerKey]) -> Result<Vec<SealingKey>> {
+fn parse_keys(stored: &[PreviousKey]) -> Result<Vec<SealingKey>> {
     stored.iter().map(|entry| SealingKey::from_bytes(entry.key.clone())).collect()
 }

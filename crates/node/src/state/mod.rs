@@ -23,5 +23,5 @@ pub use record::{Policy, QuorumToken, Record, RecordKey, Revocation, User};
 pub use replica::Replica;
 pub(crate) use replica::Versioned;
 pub(crate) use stored::parse_user_name;
-pub use ticket_authorization::{Admission, TicketOrigin};
+pub use ticket_authorization::{TicketAuthorization, TicketOrigin};
 pub use update::{Update, Written};

@@ -17,10 +17,10 @@ pub struct TicketOrigin {
 /// The cluster's record that a connection may use its ticket. The connection stores this value, but only the
 /// cluster reads and writes the fields.
 #[derive(Debug, Default)]
-pub struct Admission {
+pub struct TicketAuthorization {
     /// The number of the store for which the ticket is authorized, or 0 if it isn't authorized yet.
     pub store_number: u64,
     /// A guard that is set in a cluster on several machines, unless the ticket names this machine as its
     /// origin. Logouts wait for this machine until the guard is dropped.
-    pub guest: Option<Box<dyn Any + Send + Sync>>,
+    pub remote_login: Option<Box<dyn Any + Send + Sync>>,
 }

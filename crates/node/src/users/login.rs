@@ -57,7 +57,7 @@ impl Caller<'_> {
             Ok((change.without_tokens(replica, |token| token.ends_with(instance)), ()))
         })?;
 
-        self.node.cluster_handle.settle_logout(Revision::MAX, &principal.origin());
+        self.node.cluster_handle.sync_logout(Revision::MAX, &principal.origin());
         Ok(())
     }
 
@@ -236,7 +236,7 @@ impl Caller<'_> {
         // officer replicates the user.
         let leaves_stale_record =
             self.node.profile() == Profile::CloudHsm && self.node.cluster_handle.has_disconnected_nodes();
-        if leaves_stale_record || self.extras.is_rehearsal {
+        if leaves_stale_record || self.extras.is_dry_run {
             return Ok(());
         }
 
@@ -422,7 +422,7 @@ impl Node {
     pub(crate) fn wait_for_logout(&self, principal: &Principal) {
         let logout = principal.logout_revision(&self.replica.read());
         if let Some(revision) = logout {
-            self.cluster_handle.settle_logout(revision, &principal.origin());
+            self.cluster_handle.sync_logout(revision, &principal.origin());
         }
     }
 }

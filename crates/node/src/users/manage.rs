@@ -57,7 +57,7 @@ impl Caller<'_> {
         let change = Change::default()
             .and_user(role, name, None, Some(Arc::clone(user)))
             .given(RecordKey::User(other_role, name.clone()), Expect::Absent)
-            .demanding(limit.constraint());
+            .with_constraint(limit.constraint());
 
         Ok(if role == Role::CryptoUser { change.and_default_user(replica, name) } else { change })
     }
@@ -198,7 +198,7 @@ fn revoke_object_access(replica: &Replica, mut change: Change, name: &UserName) 
         return Err(prohibited(format!("{name} owns keys or other objects: destroy them first")));
     }
 
-    let shared_keys = replica.objects().filter(|(_, object)| object.value.terms.share_with.contains(name));
+    let shared_keys = replica.objects().filter(|(_, object)| object.value.acl.share_with.contains(name));
     for (index, (handle, record)) in shared_keys.enumerate() {
         if index == MAX_UNSHARED_KEYS {
             return Err(prohibited(format!(
@@ -206,7 +206,7 @@ fn revoke_object_access(replica: &Replica, mut change: Change, name: &UserName) 
             )));
         }
 
-        let mut acl = record.value.terms.clone();
+        let mut acl = record.value.acl.clone();
         acl.share_with.retain(|sharee| sharee != name);
         if !has_enough_approvers(&acl) {
             return Err(prohibited(format!(
@@ -219,7 +219,7 @@ fn revoke_object_access(replica: &Replica, mut change: Change, name: &UserName) 
         change = change.and(RecordKey::Object(handle), Expect::Version(record.version), Some(unshared));
     }
 
-    Ok(change.demanding(CommitConstraint::NothingOf(name.clone())))
+    Ok(change.with_constraint(CommitConstraint::NothingOf(name.clone())))
 }
 
 /// If the `deleted` crypto user is the default user, makes the first remaining crypto user the default.

@@ -25,7 +25,7 @@ use crate::state::{Change, Expect, Policy, Record, RecordKey, Replica, User, Ver
 
 pub(crate) use connected_users::{ConnectedUsers, ConnectionId};
 pub(crate) use login_throttle::LoginThrottle;
-pub use password_limits::PasswordLimits;
+pub use password_limits::{PasswordLengthError, PasswordLimits};
 
 /// The name of the appliance user, which CloudHSM's nodes use to copy state between each other. In Strongroom
 /// this user only appears in the list of users and in the audit log.
@@ -50,7 +50,7 @@ impl Caller<'_> {
     pub(crate) fn check_policy_not_stale(&self) -> Result<()> {
         let principal = self.require_login()?;
         let own_key = RecordKey::User(principal.role, principal.user.clone());
-        self.node.cluster_handle.must_not_be_stale(&[RecordKey::Policy, own_key])
+        self.node.cluster_handle.check_not_stale(&[RecordKey::Policy, own_key])
     }
 
     fn check_new_password(&self, password: &[u8]) -> Result<()> {
@@ -162,7 +162,7 @@ pub fn check_name(profile: Profile, name: &UserName) -> Result<()> {
 
 fn check_password(settings: ProfileSettings, password: &[u8]) -> Result<()> {
     PasswordLimits::check(settings, password)
-        .map_err(|rule| Error::new(ReturnCode::PIN_LEN_RANGE, format!("the password {rule}")))
+        .map_err(|error| Error::new(ReturnCode::PIN_LEN_RANGE, format!("the password {error}")))
 }
 
 fn name_taken(name: &UserName) -> Error {

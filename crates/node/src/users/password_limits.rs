@@ -1,5 +1,7 @@
 //! The limits that each profile puts on the length of passwords and on failed logins.
 
+use std::fmt;
+
 use strongroom_model::{Profile, ProfileSettings, Quirk, limits};
 
 /// A profile's rules for passwords.
@@ -35,19 +37,39 @@ impl PasswordLimits {
     ///
     /// # Errors
     ///
-    /// Fails if the password is too short or too long. The error's text has no subject: the caller puts a
-    /// name such as "the password" before it.
-    pub fn check(settings: ProfileSettings, password: &[u8]) -> Result<(), String> {
+    /// Fails if the password is too short or too long.
+    pub fn check(settings: ProfileSettings, password: &[u8]) -> Result<(), PasswordLengthError> {
         let Self { min, max, .. } = Self::of(settings);
-        let length = strongroom_crypto::password::typed(password).len();
+        let length = strongroom_crypto::password::normalize(password).len();
         if (min as usize..=max as usize).contains(&length) {
             return Ok(());
         }
 
-        let rule = format!("must have {min} to {max} bytes");
-        if settings.has(Quirk::LongPasswords) && length + 1 == min as usize {
-            return Err(format!("{rule}; {}", Quirk::LongPasswords.remedy()));
-        }
-        Err(rule)
+        let is_caused_by_quirk = settings.has(Quirk::LongPasswords) && length + 1 == min as usize;
+        Err(PasswordLengthError { min, max, is_caused_by_quirk })
     }
 }
+
+/// The error for a password that is too short or too long.
+///
+/// The message has no subject, as in "must have 8 to 32 bytes". The caller puts a name such as "the password"
+/// before the message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PasswordLengthError {
+    min: u32,
+    max: u32,
+    /// Whether the password would be accepted without [`Quirk::LongPasswords`].
+    is_caused_by_quirk: bool,
+}
+
+impl fmt::Display for PasswordLengthError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "must have {} to {} bytes", self.min, self.max)?;
+        if self.is_caused_by_quirk {
+            write!(f, "; {}", Quirk::LongPasswords.hint())?;
+        }
+        Ok(())
+    }
+}
+
+impl std::error::Error for PasswordLengthError {}

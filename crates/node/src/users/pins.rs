@@ -54,7 +54,7 @@ impl Caller<'_> {
                 .with_approval(approval);
 
             // An object that is created concurrently must not survive, or a new user could inherit it.
-            Ok((change.demanding(CommitConstraint::NothingBut(officer_key)), ()))
+            Ok((change.with_constraint(CommitConstraint::NothingBut(officer_key)), ()))
         })?;
         Ok(Response::Done)
     }

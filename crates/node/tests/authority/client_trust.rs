@@ -1,6 +1,6 @@
 //! Mutual TLS: who can set it, the approvals that it needs, and the certificates that can be trust anchors.
 
-use strongroom_crypto::x509::{Certificate, CertificateOrder, Issuer, Usage};
+use strongroom_crypto::x509::{Certificate, CertificateTemplate, Issuer, Usage};
 use strongroom_crypto::{Key, generate_pair};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, CloudHsmOptions, HsmType, Mechanism, MechanismType,
@@ -30,7 +30,7 @@ fn rsa(bits: u64) -> Key {
 
 fn certificate(key: &Key, usage: Usage, not_before: u64, not_after: u64) -> Certificate {
     let public_key_info = key.public_key_info().unwrap();
-    let order = CertificateOrder {
+    let order = CertificateTemplate {
         subject: "CN=clients of the test",
         public_key_info: &public_key_info,
         usage,
@@ -111,7 +111,7 @@ fn invalid_trust_anchor_is_refused() {
         // Its issuer is its subject, but another key signed it.
         let (own, other) = (ec(&P256), ec(&P256));
         let public_key_info = own.public_key_info().unwrap();
-        let order = CertificateOrder {
+        let order = CertificateTemplate {
             subject: "CN=clients of the test",
             public_key_info: &public_key_info,
             usage: Usage::Authority(None),

@@ -1,6 +1,6 @@
 //! Deleting users.
 
-use strongroom_model::{AttributeType as A, Attributes, KeyTerms, Profile, ReturnCode, Role, limits};
+use strongroom_model::{AttributeType as A, Attributes, KeyAcl, Profile, ReturnCode, Role, limits};
 use strongroom_wire::{Extras, Request, Response};
 
 use crate::common::{APP, OFFICER, OTHER};
@@ -39,7 +39,7 @@ fn shares_end_with_the_user() {
     other.login(Role::CryptoUser, Some("other"), OTHER).unwrap();
     assert_eq!(other.code(Request::Object { handle: key }), ReturnCode::OBJECT_HANDLE_INVALID);
     let Ok(Response::Ownership(ownership)) = app.ask(Request::Ownership { handle: key }) else { panic!() };
-    assert!(ownership.terms.share_with.is_empty());
+    assert!(ownership.acl.share_with.is_empty());
 }
 
 /// A key with the quorum value 2 keeps two users who can approve.
@@ -47,11 +47,11 @@ fn shares_end_with_the_user() {
 fn required_key_approver_cannot_be_deleted() {
     let cluster = cluster(Profile::Standard, 1);
     let mut app = cluster.app(1);
-    let terms = KeyTerms { share_with: vec![name("other")], manage_quorum: 2, use_quorum: 2 };
+    let acl = KeyAcl { share_with: vec![name("other")], manage_quorum: 2, use_quorum: 2 };
     let template = Attributes::new().with(A::TOKEN, true).with(A::VALUE_LEN, 32);
     let mechanism = strongroom_model::Mechanism::plain(strongroom_model::MechanismType::AES_KEY_GEN);
     let request = Request::GenerateKey { mechanism, template };
-    let result = app.ask_with(Extras { terms, ..Extras::default() }, request.clone());
+    let result = app.ask_with(Extras { acl, ..Extras::default() }, request.clone());
     assert!(result.is_ok(), "{result:?}");
     let mut officer = cluster.officer("admin", 2);
     let refused = officer.ask(delete(Role::CryptoUser, "other")).unwrap_err();
@@ -60,8 +60,8 @@ fn required_key_approver_cannot_be_deleted() {
 
     officer.ask(create("spare")).unwrap();
     officer.ask(create("third")).unwrap();
-    let terms = KeyTerms { share_with: vec![name("spare"), name("third")], manage_quorum: 2, use_quorum: 2 };
-    app.ask_with(Extras { terms, ..Extras::default() }, request).unwrap();
+    let acl = KeyAcl { share_with: vec![name("spare"), name("third")], manage_quorum: 2, use_quorum: 2 };
+    app.ask_with(Extras { acl, ..Extras::default() }, request).unwrap();
     assert_eq!(
         officer.code(delete(Role::CryptoUser, "third")),
         ReturnCode::OK,

@@ -49,7 +49,7 @@ fn always_authenticate_key_allows_one_use_per_login() {
     let elsewhere = Envelope { attach: None, session: 2, extras: None, request: use_it() };
     let elsewhere = app.connection.handle(elsewhere).result;
     assert_eq!(elsewhere.unwrap_err().code, refused, "another session");
-    let rehearsal = || Extras { is_rehearsal: true, ..Extras::default() };
+    let rehearsal = || Extras { is_dry_run: true, ..Extras::default() };
     assert!(matches!(app.ask_with(rehearsal(), use_it()), Ok(Response::Done)));
     assert!(matches!(app.ask(use_it()), Ok(Response::Bytes(_))));
     assert_eq!(app.code(use_it()), refused, "used up");

@@ -87,7 +87,7 @@ fn table() -> Vec<(&'static str, Request)> {
         ("-Y-", Request::DeleteQuorumTokens { all: true }),
         // Finding keys and marking them as trusted: officers, too.
         ("LYY", Request::Find { template: template(), after: None, limit: 1 }),
-        ("LYY", Request::FindNamesakes { template: template(), after: None, limit: 1 }),
+        ("LYY", Request::FindDuplicates { template: template(), after: None, limit: 1 }),
         ("LYY", Request::Object { handle: key }),
         ("LYY", Request::GetAttributes { handle: key, types: Vec::new() }),
         ("LYY", Request::ObjectSize { handle: key }),

@@ -181,13 +181,12 @@ fn guarded_key(cluster: &crate::world::Cluster) -> (Handle, crate::common::Clien
     use strongroom_wire::{Envelope, Extras};
     let mut app = cluster.client(0, 77);
     app.login(Role::CryptoUser, Some("app"), APP).unwrap();
-    let terms =
-        strongroom_model::KeyTerms { share_with: vec![name("other")], manage_quorum: 2, use_quorum: 2 };
+    let acl = strongroom_model::KeyAcl { share_with: vec![name("other")], manage_quorum: 2, use_quorum: 2 };
     let request = Request::GenerateKey {
         mechanism: strongroom_model::Mechanism::plain(strongroom_model::MechanismType::AES_KEY_GEN),
         template: Attributes::new().with(A::TOKEN, true).with(A::VALUE_LEN, 32),
     };
-    let extras = Some(Box::new(Extras { terms, ..Extras::default() }));
+    let extras = Some(Box::new(Extras { acl, ..Extras::default() }));
     let reply = app.connection.handle(Envelope { attach: None, session: 1, extras, request });
     match reply.result {
         Ok(Response::Object(info)) => (info.handle, app),

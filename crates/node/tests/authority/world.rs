@@ -112,15 +112,15 @@ impl ClusterHandle for FakeHandle {
         self.connected_count() < self.0.disconnected.len()
     }
 
-    fn settled(&self) -> Revision {
+    fn synced_revision(&self) -> Revision {
         0
     }
 
-    fn settle(&self, revision: Revision) {
+    fn sync(&self, revision: Revision) {
         self.0.awaited.store(revision, Ordering::Relaxed);
     }
 
-    fn must_not_be_stale(&self, keys: &[RecordKey]) -> Result<()> {
+    fn check_not_stale(&self, keys: &[RecordKey]) -> Result<()> {
         let stale = self.0.stale.lock();
         if keys.iter().any(|key| stale.contains(key)) {
             return Err(Error::new(ReturnCode::FUNCTION_FAILED, "the record is stale"));

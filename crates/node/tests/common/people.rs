@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use strongroom_crypto::{Input, Key};
 use strongroom_model::{
-    AttributeType, Attributes, Blob, Handle, Hash, KeyTerms, Mechanism, MechanismType, Profile,
+    AttributeType, Attributes, Blob, Handle, Hash, KeyAcl, Mechanism, MechanismType, Profile,
     ProfileSettings, Role, Service,
 };
 use strongroom_node::state::{Record, RecordKey, Revision};
@@ -63,7 +63,7 @@ impl World {
 /// The users that a key is shared with, and its quorum values for management and for use.
 pub(crate) fn terms(share_with: &[&str], manage_quorum: u8, use_quorum: u8) -> Extras {
     let share_with = share_with.iter().map(|name| name.parse().unwrap()).collect();
-    Extras { terms: KeyTerms { share_with, manage_quorum, use_quorum }, ..Extras::default() }
+    Extras { acl: KeyAcl { share_with, manage_quorum, use_quorum }, ..Extras::default() }
 }
 
 impl Client {

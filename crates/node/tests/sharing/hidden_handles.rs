@@ -89,7 +89,7 @@ fn hidden_handle_looks_invalid() {
 /// A rehearsal runs under `cloudhsm`, which shows more public keys and has other defaults.
 #[test]
 fn rehearsal_reveals_and_changes_nothing() {
-    let rehearsal = || Extras { is_rehearsal: true, ..Extras::default() };
+    let rehearsal = || Extras { is_dry_run: true, ..Extras::default() };
     let world = world_of_people(Profile::Standard);
     let (mut ann, mut ben) = (world.person("ann"), world.person("ben"));
     let hidden_public = on_token().with(A::EC_PARAMS, P256).with(A::PRIVATE, true);

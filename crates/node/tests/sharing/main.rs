@@ -147,7 +147,7 @@ fn key_created_with_shared_key_belongs_to_creator() {
     for key in [unwrapped.handle, derived.handle] {
         let whose = ownership(&mut ben, key);
         assert_eq!(whose.owner, Some("ben".parse().unwrap()));
-        assert!(whose.terms.is_empty());
+        assert!(whose.acl.is_empty());
         assert_eq!(ann.code(Request::Object { handle: key }), ReturnCode::OBJECT_HANDLE_INVALID);
     }
 }
@@ -274,8 +274,8 @@ fn owner_is_readable_for_any_visible_key() {
     for client in [&mut ann, &mut ben, &mut world.officer(9)] {
         let whose = ownership(client, info.handle);
         assert_eq!(whose.owner, Some("ann".parse().unwrap()));
-        assert_eq!(whose.terms.share_with, ["ben".parse().unwrap(), "dan".parse().unwrap()]);
-        assert_eq!((whose.terms.manage_quorum, whose.terms.use_quorum), (2, 3));
+        assert_eq!(whose.acl.share_with, ["ben".parse().unwrap(), "dan".parse().unwrap()]);
+        assert_eq!((whose.acl.manage_quorum, whose.acl.use_quorum), (2, 3));
     }
     let handle = info.handle;
     assert_eq!(cyd.code(Request::Ownership { handle }), ReturnCode::OBJECT_HANDLE_INVALID);
@@ -331,7 +331,7 @@ fn a_later_user_of_a_name_has_nothing_shared() {
     app.ask(share(key, "other", true)).unwrap();
     assert_eq!(world.other(3).code(encrypt(key)), ReturnCode::OK);
     officer.ask(Request::DeleteUser { role: Role::CryptoUser, user: "other".parse().unwrap() }).unwrap();
-    assert!(ownership(&mut app, key).terms.share_with.is_empty());
+    assert!(ownership(&mut app, key).acl.share_with.is_empty());
     let login = strongroom_wire::Login {
         role: Role::CryptoUser,
         user: Some("other".parse().unwrap()),

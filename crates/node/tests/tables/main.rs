@@ -33,7 +33,7 @@ fn the_page_on_mechanisms_is_current() {
 fn table_of_quirks_is_current() {
     let mut table = "| quirk | default | effect when it's on |\n|---|---|---|\n".to_owned();
     for quirk in Quirk::ALL {
-        let default = if quirk.is_usual() { "on" } else { "off" };
+        let default = if quirk.is_default() { "on" } else { "off" };
         writeln!(table, "| `{}` | {default} | {} |", quirk.word(), quirk.meaning().trim()).unwrap();
     }
     assert_current("reference/quirks.md", &table);

@@ -56,13 +56,13 @@ impl Process {
 
     fn from_settings(id: ProcessId) -> Result<Self> {
         let pin = settings::pin()?;
-        let client = Client::new(settings::cluster()?.clone()).log_to(process_log::of_client);
+        let client = Client::new(settings::cluster()?.clone()).log_to(process_log::write_client_message);
 
         // SAFETY: `count_fork` is never unloaded, because this library is linked with `-z nodelete`.
         unsafe { libc::pthread_atfork(None, None, Some(count_fork)) };
 
         let options =
-            UserOptions { announces_calls: true, cluster_serial: None, shared_gate: Some(shared_word()) };
+            UserOptions { notifies_daemon: true, cluster_serial: None, shared_gate: Some(shared_word()) };
         Ok(Self { user: CryptoUser::new(client, Some(pin.login.clone()), options), id, pin })
     }
 

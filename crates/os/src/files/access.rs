@@ -9,7 +9,7 @@ use super::system;
 /// The mode of a file that only its owner can use.
 pub const PRIVATE: u32 = 0o600;
 /// The mode of a directory that only its owner can use.
-pub const PRIVATE_FOLDER: u32 = 0o700;
+pub const PRIVATE_DIRECTORY: u32 = 0o700;
 
 /// A user account on this machine. It's displayed as a noun phrase, such as `the user with id 1000`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -105,6 +105,6 @@ pub fn command_to_restrict(paths: &[impl AsRef<Path>], mode: u32) -> String {
 }
 
 /// Returns a shell command that makes the current user the owner of files, and makes the files private.
-pub fn command_to_take(paths: &[impl AsRef<Path>]) -> String {
-    system::command_to_take(&paths.iter().map(AsRef::as_ref).collect::<Vec<_>>())
+pub fn command_to_take_ownership(paths: &[impl AsRef<Path>]) -> String {
+    system::command_to_take_ownership(&paths.iter().map(AsRef::as_ref).collect::<Vec<_>>())
 }

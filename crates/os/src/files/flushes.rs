@@ -60,14 +60,14 @@ pub fn flush_file(path: &Path) -> io::Result<()> {
 }
 
 /// Makes the entries of a directory durable.
-pub fn flush_folder(path: &Path) -> io::Result<()> {
-    if is_flushed(path) { system::flush_folder(path) } else { Ok(()) }
+pub fn flush_directory(path: &Path) -> io::Result<()> {
+    if is_flushed(path) { system::flush_directory(path) } else { Ok(()) }
 }
 
 /// Makes the creation, renaming or deletion of `path` durable, by flushing its parent directory.
 pub fn flush_parent(path: &Path) -> io::Result<()> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    flush_folder(parent.unwrap_or(Path::new(".")))
+    flush_directory(parent.unwrap_or(Path::new(".")))
 }
 
 #[cfg(test)]

@@ -22,11 +22,11 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 pub use self::access::{
-    Access, PRIVATE, PRIVATE_FOLDER, User, access, command_to_restrict, command_to_take, copy_access,
-    describe_mode, is_writable, set_mode,
+    Access, PRIVATE, PRIVATE_DIRECTORY, User, access, command_to_restrict, command_to_take_ownership,
+    copy_access, describe_mode, is_writable, set_mode,
 };
 pub use self::flushes::{
-    flush, flush_data, flush_file, flush_folder, flush_parent, is_flushed, skip_flushes, skip_flushes_in,
+    flush, flush_data, flush_directory, flush_file, flush_parent, is_flushed, skip_flushes, skip_flushes_in,
 };
 pub use self::group::has_private_group;
 pub use self::lock::{is_locked, lock, lock_holder, try_lock, try_lock_records_shared};
@@ -151,20 +151,20 @@ pub fn read_regular(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Creates a directory with at most the permissions of `mode`. Fails if the path exists.
-pub fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
-    system::create_folder(path, mode)
+pub fn create_directory(path: &Path, mode: u32) -> io::Result<()> {
+    system::create_directory(path, mode)
 }
 
 /// Creates a directory and its missing ancestors, each with at most the permissions of `mode`. Succeeds if
 /// the directory already exists.
-pub fn create_folders(path: &Path, mode: u32) -> io::Result<()> {
-    let mut result = create_folder(path, mode);
+pub fn create_directories(path: &Path, mode: u32) -> io::Result<()> {
+    let mut result = create_directory(path, mode);
 
     if result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
         && let Some(parent) = path.parent()
         && parent != Path::new("")
     {
-        result = create_folders(parent, mode).and_then(|()| create_folder(path, mode));
+        result = create_directories(parent, mode).and_then(|()| create_directory(path, mode));
     }
 
     match result {
@@ -240,17 +240,17 @@ pub fn remove_tree_in_use(path: &Path) -> io::Result<()> {
 }
 
 /// Opens a directory, so that it can be passed to [`status_of`] and [`is_at`].
-pub fn open_folder(path: &Path) -> io::Result<File> {
-    system::open_folder(path)
+pub fn open_directory(path: &Path) -> io::Result<File> {
+    system::open_directory(path)
 }
 
 /// Opens a directory at a path where another user could have put a symbolic link or a pipe. On Unix, both are
 /// rejected.
-pub fn open_real_folder(path: &Path) -> io::Result<File> {
+pub fn open_real_directory(path: &Path) -> io::Result<File> {
     #[cfg(unix)]
-    return system::open_real_folder(path);
+    return system::open_real_directory(path);
     #[cfg(windows)]
-    open_folder(path)
+    open_directory(path)
 }
 
 /// Evicts a flushed file from the page cache, so that the next read returns what is on disk. Only Linux needs

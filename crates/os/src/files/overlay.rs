@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::{fs, io};
 
-use super::{PRIVATE_FOLDER, create_folder, flush_folder, flush_parent};
+use super::{PRIVATE_DIRECTORY, create_directory, flush_directory, flush_parent};
 
 /// Rebuilds the directory `from` at `to`, and then deletes `from`.
 ///
@@ -32,7 +32,7 @@ pub(super) fn move_directory(from: &Path, to: &Path) -> io::Result<()> {
 /// Unlike copies, hard links preserve owners and timestamps, and open descriptors keep referring to the same
 /// file. Like a rename, linking fails across file systems, so no key leaves its volume.
 fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
-    create_folder(to, PRIVATE_FOLDER)?;
+    create_directory(to, PRIVATE_DIRECTORY)?;
 
     for entry in fs::read_dir(from)? {
         let entry = entry?;
@@ -45,7 +45,7 @@ fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
     }
 
     fs::set_permissions(to, fs::metadata(from)?.permissions())?;
-    flush_folder(to)
+    flush_directory(to)
 }
 
 #[cfg(test)]

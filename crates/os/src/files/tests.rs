@@ -71,8 +71,8 @@ fn private_file_is_ours_until_its_mode_opens_it() {
 fn paths_of_more_than_260_characters_work() {
     let (_directory, path) = place();
     let deep = path.join("a".repeat(150)).join("b".repeat(150));
-    create_folders(&deep, PRIVATE_FOLDER).unwrap();
-    create_folders(&deep, PRIVATE_FOLDER).unwrap();
+    create_directories(&deep, PRIVATE_DIRECTORY).unwrap();
+    create_directories(&deep, PRIVATE_DIRECTORY).unwrap();
     assert!(access(&path).unwrap().is_private() && is_writable(&deep));
     replace(&deep.join("file"), &deep.join("draft"), b"content", PRIVATE).unwrap();
     assert_eq!(fs::read(canonical(&deep.join("file")).unwrap()).unwrap(), b"content");
@@ -88,7 +88,7 @@ fn replaced_file_has_another_identity_and_stamp() {
     let before = stamp(&path).unwrap();
     file.write_all(b"more").unwrap();
     assert_ne!(stamp(&path).unwrap(), before);
-    assert!(is_at(&file, &path) && is_at(&open_folder(directory.path()).unwrap(), directory.path()));
+    assert!(is_at(&file, &path) && is_at(&open_directory(directory.path()).unwrap(), directory.path()));
     rename(&path, &path.with_extension("old")).unwrap();
     replace(&path, &path.with_extension("new"), b"more", PRIVATE).unwrap();
     assert!(!is_at(&file, &path));

@@ -35,7 +35,7 @@ pub(super) fn create(path: &Path, mode: u32, if_exists: IfExists, is_readable: b
         .open(path)
 }
 
-pub(super) fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
+pub(super) fn create_directory(path: &Path, mode: u32) -> io::Result<()> {
     DirBuilder::new().mode(mode).create(path)
 }
 
@@ -83,11 +83,11 @@ pub(super) const fn hold(_: &Path) -> Option<File> {
     None
 }
 
-pub(super) fn open_folder(path: &Path) -> io::Result<File> {
+pub(super) fn open_directory(path: &Path) -> io::Result<File> {
     File::open(path)
 }
 
-pub(super) fn open_real_folder(path: &Path) -> io::Result<File> {
+pub(super) fn open_real_directory(path: &Path) -> io::Result<File> {
     File::options().read(true).custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW).open(path)
 }
 
@@ -95,7 +95,7 @@ pub(super) fn flush_file(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-pub(super) use flush_file as flush_folder;
+pub(super) use flush_file as flush_directory;
 
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 pub(super) fn drop_cached_pages(file: &File) -> io::Result<()> {
@@ -246,7 +246,7 @@ pub(super) fn command_to_restrict(paths: &[&Path], mode: u32) -> String {
     format!("chmod {mode:o}{}", arguments(paths))
 }
 
-pub(super) fn command_to_take(paths: &[&Path]) -> String {
+pub(super) fn command_to_take_ownership(paths: &[&Path]) -> String {
     format!("chown {}{} && {}", current_user(), arguments(paths), command_to_restrict(paths, PRIVATE))
 }
 

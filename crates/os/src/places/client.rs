@@ -33,12 +33,12 @@ pub const CLOUDHSM_CERTIFICATES: [&str; 2] = [cloudhsm_file!("ssl-client.crt"), 
 
 /// Strongroom's system-wide directories. Windows has none, because any user could create such a directory
 /// there.
-pub const SYSTEM_FOLDERS: &[&str] =
+pub const SYSTEM_DIRECTORIES: &[&str] =
     if cfg!(windows) { &[] } else { &["/etc/strongroom", "/var/lib/strongroom"] };
 
 /// Returns Strongroom's per-user directories: the configuration directory, then the default home directory.
 /// `variable` looks up an environment variable that contains a path.
-pub fn user_folders(variable: impl Fn(&str) -> Option<PathBuf>) -> Vec<PathBuf> {
+pub fn user_directories(variable: impl Fn(&str) -> Option<PathBuf>) -> Vec<PathBuf> {
     let xdg_directory = |name, default| variable(name).or_else(|| Some(variable("HOME")?.join(default)));
 
     let bases = if cfg!(windows) {
@@ -51,7 +51,7 @@ pub fn user_folders(variable: impl Fn(&str) -> Option<PathBuf>) -> Vec<PathBuf> 
 
 /// Returns the `System32` directory, from which Windows loads key storage providers. Returns `None` on other
 /// systems.
-pub fn key_storage_folder() -> Option<PathBuf> {
+pub fn key_storage_directory() -> Option<PathBuf> {
     if !cfg!(windows) {
         return None;
     }

@@ -33,8 +33,8 @@ pub fn default_home() -> PathBuf {
 
 /// Returns the directory for the user's command history: `strongroom` in `$XDG_STATE_HOME` or
 /// `~/.local/state`. On Windows it's `strongroom-state` in `%LOCALAPPDATA%`.
-pub fn state_folder() -> Option<PathBuf> {
-    system::state_folder()
+pub fn state_directory() -> Option<PathBuf> {
+    system::state_directory()
 }
 
 /// Returns the log directory that AWS CloudHSM's configuration files specify.
@@ -120,6 +120,6 @@ mod tests {
 
     #[test]
     fn history_is_outside_the_home_directory() {
-        assert!(state_folder().is_none_or(|state| !state.starts_with(default_home())));
+        assert!(state_directory().is_none_or(|state| !state.starts_with(default_home())));
     }
 }

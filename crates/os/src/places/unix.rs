@@ -22,7 +22,7 @@ pub(super) fn data_directory() -> PathBuf {
     }
 }
 
-pub(super) fn state_folder() -> Option<PathBuf> {
+pub(super) fn state_directory() -> Option<PathBuf> {
     let user_state = match path_variable("XDG_STATE_HOME") {
         Some(directory) => directory,
         None => Path::new(&env::var_os("HOME")?).join(".local/state"),

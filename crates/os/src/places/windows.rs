@@ -11,7 +11,7 @@ pub(super) fn data_directory() -> PathBuf {
     local_data().unwrap_or_else(program_data)
 }
 
-pub(super) fn state_folder() -> Option<PathBuf> {
+pub(super) fn state_directory() -> Option<PathBuf> {
     // The name `strongroom` is taken by the default home directory, which only a daemon or `strongroom up`
     // should create.
     Some(local_data()?.join("strongroom-state"))

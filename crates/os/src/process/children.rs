@@ -9,7 +9,7 @@ use super::system;
 
 /// The offset that a shell adds to a signal's number to form the exit code of a command that the signal
 /// killed.
-pub const BY_SIGNAL: u8 = 128;
+pub const SIGNAL_EXIT_OFFSET: u8 = 128;
 
 /// A child process that runs in the foreground on behalf of this process.
 ///

@@ -30,8 +30,8 @@ pub fn disable_core_dumps() -> io::Result<()> {
 
 /// Prevents other processes of the same user from reading this process's memory. Does nothing on systems
 /// other than Linux.
-pub fn refuse_debuggers() -> io::Result<()> {
-    system::refuse_debuggers()
+pub fn block_debuggers() -> io::Result<()> {
+    system::block_debuggers()
 }
 
 /// Locks all current and future memory of this process, so that secrets are never swapped to disk.

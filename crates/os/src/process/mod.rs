@@ -16,11 +16,11 @@ use std::time::Duration;
 use std::{fmt, io};
 
 pub use self::children::{
-    BY_SIGNAL, ChildChannel, Foreground, Group, ParentChannel, read_without_waiting, spawn_daemon,
+    ChildChannel, Foreground, Group, ParentChannel, SIGNAL_EXIT_OFFSET, read_without_waiting, spawn_daemon,
 };
 pub use self::current::{
-    LockMemoryError, disable_core_dumps, host_name, keep_new_files_private, leave_terminal, lock_memory,
-    own_program, parent_program, raise_limit_of_open_files, refuse_debuggers, release_free_memory,
+    LockMemoryError, block_debuggers, disable_core_dumps, host_name, keep_new_files_private, leave_terminal,
+    lock_memory, own_program, parent_program, raise_limit_of_open_files, release_free_memory,
 };
 pub use self::privileges::{act_as_owner_of, as_root, become_root};
 #[cfg(unix)]

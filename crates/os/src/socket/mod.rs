@@ -21,7 +21,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use listener::{Access, Listener, Listening};
-pub use stream::{CONNECT_LIMIT, PeerProcess, Stream, Transport};
+pub use stream::{CONNECT_TIMEOUT, PeerProcess, Stream, Transport};
 
 use crate::descriptor::Identify;
 use crate::files::Identity;

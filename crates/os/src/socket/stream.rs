@@ -38,7 +38,7 @@ const NO_SIGPIPE: SendFlags = SendFlags::NOSIGNAL;
 const NO_SIGPIPE: SendFlags = SendFlags::empty();
 
 /// The timeout for connecting to a node on this machine. A healthy node accepts a connection much sooner.
-pub const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A connected socket, which programs started by this process don't inherit.
 ///
@@ -78,14 +78,14 @@ pub struct PeerProcess {
 }
 
 impl Stream {
-    /// Connects to a local address within [`CONNECT_LIMIT`].
+    /// Connects to a local address within [`CONNECT_TIMEOUT`].
     ///
     /// # Errors
     ///
     /// Returns the errors of `connect(2)`, `TimedOut` if the daemon is suspended or overloaded,
     /// `InvalidInput` if the path is too long, and `InvalidData` for a corrupt port file.
     pub fn connect(path: &Path) -> io::Result<Self> {
-        Self::connect_within(path, CONNECT_LIMIT)
+        Self::connect_within(path, CONNECT_TIMEOUT)
     }
 
     /// Connects to a local address within `timeout`.
@@ -185,7 +185,7 @@ impl Stream {
 
     /// Returns whether the peer has closed the connection or sent data, without blocking. Either makes a
     /// connection unusable on which no data is expected.
-    pub fn is_over(&self) -> bool {
+    pub fn is_closed_or_readable(&self) -> bool {
         !matches!(self.try_receive(&mut [0], RecvFlags::PEEK), Err(Errno::WOULDBLOCK | Errno::INTR))
     }
 

@@ -61,10 +61,10 @@ fn port_file_connects_client_and_server() {
     let mut received = [0; 4];
     accepted.read_exact(&mut received).unwrap();
     assert_eq!(&received, b"abcd");
-    assert!(!accepted.has_ended_sending() && !accepted.is_over());
+    assert!(!accepted.has_ended_sending() && !accepted.is_closed_or_readable());
     drop(client);
     accepted.wait_readable(Some(SOON)).unwrap();
-    assert!(accepted.has_ended_sending() && accepted.is_over() && accepted.wait_closed(SOON));
+    assert!(accepted.has_ended_sending() && accepted.is_closed_or_readable() && accepted.wait_closed(SOON));
 }
 
 #[test]

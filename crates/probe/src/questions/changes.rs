@@ -1,7 +1,7 @@
 //! Questions about `C_SetAttributeValue` and `C_CopyObject`.
 
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, ReturnCode, Value};
-use strongroom_twin::{Answer, Kind, Origin, Question, Storage, Subject, Word};
+use strongroom_twin::{Answer, Keyword, Kind, Origin, Question, Storage, Subject};
 
 use super::templates::{answer_for_value, settable_values, with_second_sample};
 use crate::ffi::Creation;
@@ -41,7 +41,7 @@ pub(super) fn ask(prober: &mut Prober<'_>, class: ObjectClass) {
 impl ChangeQuestions {
     /// Asks about changes or about copies. `permission` is the flag that allows the function on an object.
     fn ask(&self, prober: &mut Prober<'_>, subject: Subject, permission: A) {
-        let is_supported = prober.ask(subject, Word::Plain, |prober| {
+        let is_supported = prober.ask(subject, Keyword::Plain, |prober| {
             // Any other error concerns only the label, and shows that the function exists.
             let answer = try_change(prober, subject, &self.recipe, A::LABEL, &self.spare_label)?;
             Some(if answer.code() == Some(ReturnCode::FUNCTION_NOT_SUPPORTED) { answer } else { Answer::Ok })
@@ -57,7 +57,7 @@ impl ChangeQuestions {
             });
         }
 
-        prober.ask(subject, Word::Prohibited, |prober| {
+        prober.ask(subject, Keyword::Prohibited, |prober| {
             let locked = self.recipe_with_flag(prober, permission, false)?;
             let answer = try_change(prober, subject, &locked, A::LABEL, &self.spare_label);
             answer.filter(|answer| *answer != Answer::Ignored)

@@ -9,7 +9,7 @@ use strongroom_twin::Operation::{
     self, Decapsulate, Decrypt, Derive, Digest, Encapsulate, Encrypt, Sign, SignRecover, Unwrap, Verify,
     VerifyRecover, Wrap,
 };
-use strongroom_twin::{Curve, Kind, Measure, Origin, Question, Word, point};
+use strongroom_twin::{Curve, Keyword, Kind, Measure, Origin, Question, point};
 
 use super::trial::{MODULUS_LEN, Trial, sample_data};
 use crate::material::Material;
@@ -105,8 +105,8 @@ fn baseline_params(mechanism: M, material: &mut Material) -> Vec<(Question, Para
         M::RSA_PKCS_OAEP => HASHES
             .map(|hash| (Question::Hash(hash), Params::Oaep { hash, mgf: hash, label: Blob::new() }))
             .into(),
-        M::AES_GCM => [(Word::OwnIv, sample_data(12)), (Word::ZeroIv, Blob::zeroed(12))]
-            .map(|(word, iv)| (word.into(), Params::Gcm { iv, aad: Blob::new(), tag_bits: 128 }))
+        M::AES_GCM => [(Keyword::OwnIv, sample_data(12)), (Keyword::ZeroIv, Blob::zeroed(12))]
+            .map(|(keyword, iv)| (keyword.into(), Params::Gcm { iv, aad: Blob::new(), tag_bits: 128 }))
             .into(),
         M::AES_CTR => [128, 64, 32, 16]
             .map(|bits| {
@@ -121,9 +121,9 @@ fn baseline_params(mechanism: M, material: &mut Material) -> Vec<(Question, Para
 /// Returns the parameters of ECDH, first without a KDF and then with each hash.
 fn ecdh_params(material: &mut Material) -> Vec<(Question, Params)> {
     let peer_point = peer_value(material, KeyType::Ec, AttributeType::EC_POINT);
-    let peer_point = Blob::from(point::convert(&peer_point, Word::RawPoint));
+    let peer_point = Blob::from(point::convert(&peer_point, Keyword::RawPoint));
 
-    let mut kdfs = vec![(Word::NoKdf.into(), None)];
+    let mut kdfs = vec![(Keyword::NoKdf.into(), None)];
     kdfs.extend(HASHES.map(|hash| (Question::Hash(hash), Some(AgreementKdf::X963(hash)))));
 
     kdfs.into_iter()

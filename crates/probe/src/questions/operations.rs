@@ -2,7 +2,7 @@
 
 use strongroom_crypto::Key;
 use strongroom_model::{AttributeType as A, Attributes, KeyType, MechanismType, ObjectClass};
-use strongroom_twin::{Answer, Kind, Measure, Operation, Origin, Question, Subject, Word};
+use strongroom_twin::{Answer, Keyword, Kind, Measure, Operation, Origin, Question, Subject};
 
 use super::mechanisms::{FAMILIES, Family, key_size};
 use super::trial::{Trial, sample_data};
@@ -37,7 +37,7 @@ fn ask_operation(
     baselines: &[Trial],
 ) {
     let subject = Subject::Use(operation, mechanism);
-    if !prober.ask(subject, Word::Plain, |prober| prober.try_baselines(operation, baselines)) {
+    if !prober.ask(subject, Keyword::Plain, |prober| prober.try_baselines(operation, baselines)) {
         return;
     }
 
@@ -71,14 +71,14 @@ fn ask_trial(prober: &mut Prober<'_>, operation: Operation, trial: &Trial) -> bo
 /// Asks whether the device limits the data in one call, and finds that limit by bisection.
 fn ask_max_length(prober: &mut Prober<'_>, operation: Operation, baseline: &Trial) {
     let subject = Subject::Use(operation, baseline.mechanism());
-    prober.ask(subject, Word::TooLong, |prober| {
+    prober.ask(subject, Keyword::TooLong, |prober| {
         prober.try_trial(operation, &baseline.with_data_len(TOO_LONG_DATA_LEN))
     });
-    if !prober.answers.refuses(subject, Word::TooLong) {
+    if !prober.answers.rejects(subject, Keyword::TooLong) {
         return;
     }
 
-    prober.ask(subject, Word::MaxData, |prober| {
+    prober.ask(subject, Keyword::MaxData, |prober| {
         let lengths: Vec<_> = (LONG_DATA_LEN..TOO_LONG_DATA_LEN).step_by(LENGTH_STEP).collect();
         let accepted_count = lengths.partition_point(|length| {
             prober.try_trial(operation, &baseline.with_data_len(*length)) == Some(Answer::Ok)
@@ -91,7 +91,7 @@ fn ask_max_length(prober: &mut Prober<'_>, operation: Operation, baseline: &Tria
 
 /// Asks whether the device overwrites the caller's AES-GCM IV with one that it generates.
 fn ask_generates_iv(prober: &mut Prober<'_>, operation: Operation, baseline: &Trial) {
-    prober.ask(Subject::Use(operation, baseline.mechanism()), Word::GeneratesIv, |prober| {
+    prober.ask(Subject::Use(operation, baseline.mechanism()), Keyword::GeneratesIv, |prober| {
         let mut trial = baseline.clone();
         prober.perform(operation, &mut trial)?.ok()?;
         Some(Answer::Bool(trial.parameters.mechanism != baseline.parameters.mechanism))
@@ -174,7 +174,8 @@ impl Prober<'_> {
         match operation {
             Operation::Digest | Operation::Sign | Operation::SignRecover | Operation::Encrypt => {
                 let data = sample_data(trial.data_len);
-                let input = Input { data: &data, signature: &[], is_multi_part: trial.asks(Word::MultiPart) };
+                let input =
+                    Input { data: &data, signature: &[], is_multi_part: trial.asks(Keyword::MultiPart) };
                 Some(self.run_operation(operation, trial, key, Some(&input)))
             }
             Operation::Verify => self.perform_reverse(operation, Operation::Sign, trial, key),
@@ -200,7 +201,7 @@ impl Prober<'_> {
         };
 
         let message = sample_data(trial.data_len);
-        let is_multi_part = trial.asks(Word::MultiPart);
+        let is_multi_part = trial.asks(Keyword::MultiPart);
         let input = if operation == Operation::Verify {
             Input { data: &message, signature: &forward_output, is_multi_part }
         } else {
@@ -210,13 +211,13 @@ impl Prober<'_> {
     }
 
     fn perform_wrap(&mut self, trial: &mut Trial, wrapping_key: u64) -> Option<Output> {
-        let is_extractable = !trial.asks(Word::Unextractable);
+        let is_extractable = !trial.asks(Keyword::Unextractable);
         let attributes = [Attributes::new(), Attributes::new().with(A::EXTRACTABLE, is_extractable)];
         let [_, target] =
             self.key(&KeySpec { key_type: trial.target().key_type?, size: None, attributes })?;
 
         let wrapped = self.call(|session| session.wrap(&mut trial.parameters, wrapping_key, target));
-        Some(wrapped.map_err(Answer::Refused))
+        Some(wrapped.map_err(Answer::Rejected))
     }
 
     /// Performs an operation whose result is a key. Only an encapsulation also has an output.
@@ -234,7 +235,7 @@ impl Prober<'_> {
             Ok(_) => Ok(Vec::new()),
             Err(code) => Err(code),
         };
-        Some(output.map_err(Answer::Refused))
+        Some(output.map_err(Answer::Rejected))
     }
 
     /// Runs an operation that has an `Init` function, and records whether that function or a later one
@@ -253,7 +254,7 @@ impl Prober<'_> {
             init_result.flatten()
         });
 
-        result.map_err(if init_succeeded { Answer::Later } else { Answer::Refused })
+        result.map_err(if init_succeeded { Answer::Later } else { Answer::Rejected })
     }
 
     /// Returns the call with which a trial derives, encapsulates, decapsulates or unwraps a key.
@@ -280,12 +281,12 @@ impl Prober<'_> {
     /// The result is shortened or corrupted if the trial's question requires that.
     fn input_from(&mut self, forward: Operation, trial: &mut Trial) -> Option<Vec<u8>> {
         let mut forward_trial =
-            if trial.asks(Word::MultiPart) { trial.for_question(Word::Plain) } else { trial.clone() };
+            if trial.asks(Keyword::MultiPart) { trial.for_question(Keyword::Plain) } else { trial.clone() };
 
         // The forward operation runs only if it's known to work. If it has no answer, it may have crashed the
         // module.
         let subject = Subject::Use(forward, trial.mechanism());
-        let mut output = if self.answers.accepts(subject, Word::Plain)
+        let mut output = if self.answers.accepts(subject, Keyword::Plain)
             && let Some(Ok(output)) = self.perform(forward, &mut forward_trial)
         {
             output
@@ -297,12 +298,12 @@ impl Prober<'_> {
         trial.parameters = forward_trial.parameters;
 
         match trial.question {
-            Question::Word(Word::TooShort) => {
+            Question::Keyword(Keyword::TooShort) => {
                 output.pop();
             }
             // Removing the block of padding leaves a plaintext that ends in invalid padding.
-            Question::Word(Word::Damaged) if trial.is_padded() => output.truncate(trial.data_len),
-            Question::Word(Word::Damaged) => *output.last_mut()? ^= 1,
+            Question::Keyword(Keyword::Damaged) if trial.is_padded() => output.truncate(trial.data_len),
+            Question::Keyword(Keyword::Damaged) => *output.last_mut()? ^= 1,
             _ => {}
         }
         Some(output)
@@ -344,7 +345,7 @@ impl Prober<'_> {
             Question::Number(Measure::KeyLength, length) => (key_type, Some(Question::Size(length))),
             _ => (key_type, key_size(key_type)),
         };
-        let attributes = usage_attributes(operation, !trial.asks(Word::NoUsage));
+        let attributes = usage_attributes(operation, !trial.asks(Keyword::NoUsage));
         let [public, private] = self.key(&KeySpec { key_type, size, attributes })?;
 
         Some(if uses_public_key(operation) { public } else { private })

@@ -3,7 +3,7 @@
 use strongroom_model::{
     AttributeType as A, Blob, Hash, KeyType, MechanismType, ObjectClass, Shape, Usage, Value,
 };
-use strongroom_twin::{Answer, Kind, Operation, Origin, Question, Setting, Storage, Subject, Word, point};
+use strongroom_twin::{Answer, Keyword, Kind, Operation, Origin, Question, Setting, Storage, Subject, point};
 
 use crate::ffi::CkResult;
 use crate::material::{Material, sizes};
@@ -68,7 +68,7 @@ pub(super) fn ask(prober: &mut Prober<'_>, origin: Origin, kind: Kind) {
 
     ask_required(prober, &recipe);
     if is_generated_or_imported {
-        prober.ask(recipe.subject(Storage::Any), Word::ReadOnly, |prober| {
+        prober.ask(recipe.subject(Storage::Any), Keyword::ReadOnly, |prober| {
             prober.in_read_only_session(|prober| prober.try_recipe(&recipe))
         });
     }
@@ -117,7 +117,7 @@ pub(super) fn answer_for_value(
 ) -> Answer {
     let object = match object {
         Ok(object) => object,
-        Err(code) => return Answer::Refused(code),
+        Err(code) => return Answer::Rejected(code),
     };
 
     match prober.call(|session| session.get(object, attribute)) {
@@ -273,11 +273,11 @@ fn ask_value(prober: &mut Prober<'_>, storage: Storage, recipe: &Recipe, attribu
 /// Asks whether a device that rejects generic secrets accepts them with the key type of an HMAC.
 fn ask_hmac_type(prober: &mut Prober<'_>, origin: Origin, kind: Kind) {
     let subject = Subject::Template(Storage::Any, origin, kind);
-    if kind.key_type != Some(KeyType::GenericSecret) || !prober.answers.refuses(subject, Word::Plain) {
+    if kind.key_type != Some(KeyType::GenericSecret) || !prober.answers.rejects(subject, Keyword::Plain) {
         return;
     }
 
-    prober.ask(subject, Word::HmacType, |prober| {
+    prober.ask(subject, Keyword::HmacType, |prober| {
         // The mechanism determines the type of a generated key.
         if origin == Origin::Generate {
             return None;
@@ -311,7 +311,7 @@ fn ask_sizes(prober: &mut Prober<'_>, recipe: &Recipe) {
 fn ask_point_forms(prober: &mut Prober<'_>, recipe: &Recipe) {
     let Some(ec_point) = recipe.template().bytes(A::EC_POINT) else { return };
 
-    for form in [Word::DerPoint, Word::RawPoint] {
+    for form in [Keyword::DerPoint, Keyword::RawPoint] {
         prober.ask(recipe.subject(Storage::Any), form, |prober| {
             prober.try_recipe(&recipe.with(A::EC_POINT, point::convert(ec_point, form)))
         });
@@ -350,7 +350,7 @@ fn attributes_to_read(kind: Kind) -> Vec<A> {
 fn read_default(prober: &mut Prober<'_>, recipe: &Recipe, object: u64, attribute: A) -> Answer {
     let answer = match prober.call(|session| session.get(object, attribute)) {
         Ok(value) => describe_value(attribute, &value),
-        Err(code) => Answer::Refused(code),
+        Err(code) => Answer::Rejected(code),
     };
 
     let is_token_object = attribute == A::TOKEN && answer == Answer::Bool(true);
@@ -367,7 +367,7 @@ fn describe_value(attribute: A, value: &[u8]) -> Answer {
         return Answer::Empty;
     }
     if attribute == A::EC_POINT {
-        return if point::form(value) == Word::DerPoint { Answer::Der } else { Answer::Raw };
+        return if point::form(value) == Keyword::DerPoint { Answer::Der } else { Answer::Raw };
     }
 
     match attribute.shape() {
@@ -401,7 +401,9 @@ fn recipe_without(prober: &mut Prober<'_>, recipe: &Recipe, attribute: A) -> Opt
         // The device's default might be a token object.
         A::TOKEN if !prober.options.token_objects => None,
         // With a derivation other than ECDH, the answer would depend on the length of the mechanism's output.
-        A::VALUE_LEN if recipe.origin == Origin::Derive && !prober.answers.accepts(ECDH, Word::Plain) => None,
+        A::VALUE_LEN if recipe.origin == Origin::Derive && !prober.answers.accepts(ECDH, Keyword::Plain) => {
+            None
+        }
         // After a crash, only a label or an ID shows that a stored object is the probe's.
         A::LABEL if prober.is_stored(recipe.template()) => {
             Some(recipe_with_id(prober, recipe)?.without(A::LABEL))
@@ -440,9 +442,9 @@ fn ask_secret(prober: &mut Prober<'_>, storage: Storage, recipe: &Recipe) {
 
     for (sensitive, extractable) in [(false, true), (false, false), (true, true), (true, false)] {
         let question = Question::protection(sensitive, extractable);
-        let is_rejected = prober.answers.refuses(template, Question::Flag(A::SENSITIVE, sensitive))
-            || prober.answers.refuses(template, Question::Flag(A::EXTRACTABLE, extractable))
-            || prober.answers.refuses(together, question);
+        let is_rejected = prober.answers.rejects(template, Question::Flag(A::SENSITIVE, sensitive))
+            || prober.answers.rejects(template, Question::Flag(A::EXTRACTABLE, extractable))
+            || prober.answers.rejects(together, question);
         if is_rejected {
             continue;
         }
@@ -467,7 +469,7 @@ fn ask_combinations(prober: &mut Prober<'_>, recipe: &Recipe) {
         return;
     }
 
-    if prober.ask(subject, Word::All, |prober| prober.try_recipe(&with_settings(recipe, &permissions))) {
+    if prober.ask(subject, Keyword::All, |prober| prober.try_recipe(&with_settings(recipe, &permissions))) {
         return;
     }
 
@@ -525,7 +527,7 @@ fn ask_token_objects(prober: &mut Prober<'_>, recipe: &Recipe, values: &[(A, Val
 /// Asks whether two token objects can have the same label, or the same ID.
 fn ask_duplicate_names(prober: &mut Prober<'_>, recipe: &Recipe) {
     for attribute in [A::LABEL, A::ID] {
-        if prober.answers.refuses(recipe.subject(Storage::Any), Question::Attribute(attribute)) {
+        if prober.answers.rejects(recipe.subject(Storage::Any), Question::Attribute(attribute)) {
             continue;
         }
 

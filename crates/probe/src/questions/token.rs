@@ -6,7 +6,7 @@ use cryptoki_sys::{
 };
 use strongroom_crypto::random;
 use strongroom_model::{AttributeType as A, Attributes, Function, KeyType, ObjectClass, ReturnCode};
-use strongroom_twin::{Answer, Kind, MechanismInfo, Origin, Question, Storage, Subject, Word};
+use strongroom_twin::{Answer, Keyword, Kind, MechanismInfo, Origin, Question, Storage, Subject};
 
 use crate::ffi::{
     CkResult, FunctionCall, NEEDING_AN_OBJECT, NEEDING_AN_OPERATION, OPTIONAL, Token, widen, widen_value,
@@ -62,12 +62,12 @@ pub(super) fn ask_logged_out(prober: &mut Prober<'_>) {
         return;
     }
 
-    ask_call(prober, LOG_OUT, Word::Twice);
+    ask_call(prober, LOG_OUT, Keyword::Twice);
     for call in [START_DIGEST, GENERATE_RANDOM, START_SEARCH] {
-        ask_call(prober, call, Word::LoggedOut);
+        ask_call(prober, call, Keyword::LoggedOut);
     }
     for recipe in recipes {
-        prober.ask(recipe.subject(Storage::Any), Word::LoggedOut, |prober| {
+        prober.ask(recipe.subject(Storage::Any), Keyword::LoggedOut, |prober| {
             prober.try_recipe(&recipe.with(A::PRIVATE, false))
         });
     }
@@ -75,50 +75,50 @@ pub(super) fn ask_logged_out(prober: &mut Prober<'_>) {
 
 /// Returns the properties that identify a type of device. The label and the serial number identify an
 /// individual token, and are never written to the file.
-pub(crate) fn identity(info: &CK_TOKEN_INFO) -> [(Word, Answer); 3] {
+pub(crate) fn identity(info: &CK_TOKEN_INFO) -> [(Keyword, Answer); 3] {
     [
-        (Word::Manufacturer, Answer::text(&info.manufacturerID)),
-        (Word::Model, Answer::text(&info.model)),
-        (Word::Firmware, Answer::Version(info.firmwareVersion.major, info.firmwareVersion.minor)),
+        (Keyword::Manufacturer, Answer::text(&info.manufacturerID)),
+        (Keyword::Model, Answer::text(&info.model)),
+        (Keyword::Firmware, Answer::Version(info.firmwareVersion.major, info.firmwareVersion.minor)),
     ]
 }
 
 /// Returns the answers that follow from a `CK_TOKEN_INFO`.
-pub(crate) fn token_properties(info: &CK_TOKEN_INFO) -> Vec<(Word, Answer)> {
+pub(crate) fn token_properties(info: &CK_TOKEN_INFO) -> Vec<(Keyword, Answer)> {
     let mut properties = Vec::from(identity(info));
     properties.extend([
-        (Word::MaxSessions, Answer::Number(widen_value(info.ulMaxSessionCount))),
-        (Word::Rng, Answer::Bool(info.flags & CKF_RNG != 0)),
-        (Word::DualOperations, Answer::Bool(info.flags & CKF_DUAL_CRYPTO_OPERATIONS != 0)),
+        (Keyword::MaxSessions, Answer::Number(widen_value(info.ulMaxSessionCount))),
+        (Keyword::Rng, Answer::Bool(info.flags & CKF_RNG != 0)),
+        (Keyword::DualOperations, Answer::Bool(info.flags & CKF_DUAL_CRYPTO_OPERATIONS != 0)),
     ]);
 
     // The next two properties need file format 3, which older modules can't read. They are omitted unless
     // they differ from the default.
     if info.ulMaxRwSessionCount != info.ulMaxSessionCount {
-        properties.push((Word::MaxRwSessions, Answer::Number(widen_value(info.ulMaxRwSessionCount))));
+        properties.push((Keyword::MaxRwSessions, Answer::Number(widen_value(info.ulMaxRwSessionCount))));
     }
     if info.flags & CKF_PROTECTED_AUTHENTICATION_PATH != 0 {
-        properties.push((Word::PinPad, Answer::Bool(true)));
+        properties.push((Keyword::PinPad, Answer::Bool(true)));
     }
     properties
 }
 
 /// Returns the answers that follow from `C_GetSlotInfo` and `C_GetInfo`. A call that fails contributes
 /// nothing.
-pub(crate) fn module_properties(token: Token<'_>) -> Vec<(Word, Answer)> {
+pub(crate) fn module_properties(token: Token<'_>) -> Vec<(Keyword, Answer)> {
     let mut properties = Vec::new();
     if let Ok(slot) = token.slot_info() {
-        properties.push((Word::Hardware, Answer::Bool(slot.flags & CKF_HW_SLOT != 0)));
+        properties.push((Keyword::Hardware, Answer::Bool(slot.flags & CKF_HW_SLOT != 0)));
 
         // `removable` needs file format 3, which older modules can't read, so it's omitted if it's false.
         if slot.flags & CKF_REMOVABLE_DEVICE != 0 {
-            properties.push((Word::Removable, Answer::Bool(true)));
+            properties.push((Keyword::Removable, Answer::Bool(true)));
         }
     }
 
     if let Ok(module) = token.module().info() {
         let version = module.cryptokiVersion;
-        properties.push((Word::Cryptoki, Answer::Version(version.major, version.minor)));
+        properties.push((Keyword::Cryptoki, Answer::Version(version.major, version.minor)));
     }
     properties
 }
@@ -139,11 +139,11 @@ fn ask_properties(prober: &mut Prober<'_>) {
     let token = prober.token;
     let from_token = prober.call(|_| token.info()).map(|info| token_properties(&info));
     let from_module =
-        prober.run_question(Subject::Token, Word::Cryptoki.into(), |_| Some(module_properties(token)));
+        prober.run_question(Subject::Token, Keyword::Cryptoki.into(), |_| Some(module_properties(token)));
 
     let properties = [from_token.unwrap_or_default(), from_module.unwrap_or_default()];
-    for (word, answer) in properties.into_iter().flatten() {
-        prober.ask(Subject::Token, word, |_| Some(answer));
+    for (keyword, answer) in properties.into_iter().flatten() {
+        prober.ask(Subject::Token, keyword, |_| Some(answer));
     }
 }
 
@@ -152,19 +152,19 @@ fn ask_mechanisms(prober: &mut Prober<'_>) {
 
     // The question `others` encloses the individual mechanisms, so it gets an answer only once the whole list
     // has been recorded.
-    prober.ask(Subject::Mechanisms, Word::Others, |prober| {
+    prober.ask(Subject::Mechanisms, Keyword::Others, |prober| {
         for mechanism in prober.call(|_| token.mechanisms()).ok()? {
             prober.ask(Subject::Mechanisms, Question::Mechanism(mechanism), |prober| {
                 Some(mechanism_answer(prober.call(|_| token.mechanism_info(mechanism))))
             });
         }
-        Some(Answer::Refused(ReturnCode::MECHANISM_INVALID))
+        Some(Answer::Rejected(ReturnCode::MECHANISM_INVALID))
     });
 }
 
 /// Asks which functions the module implements, and which codes they return for common mistakes.
 fn ask_supported_functions(prober: &mut Prober<'_>) {
-    for (calls, mistake) in [(NEEDING_AN_OPERATION, Word::Idle), (NEEDING_AN_OBJECT, Word::NoObject)] {
+    for (calls, mistake) in [(NEEDING_AN_OPERATION, Keyword::Idle), (NEEDING_AN_OBJECT, Keyword::NoObject)] {
         for &call in calls {
             if ask_is_supported(prober, call) {
                 ask_call(prober, call, mistake);
@@ -177,35 +177,35 @@ fn ask_supported_functions(prober: &mut Prober<'_>) {
 
     // `C_LoginUser` is never called, because the call could count as a failed login. Only its absence from
     // the function list gives an answer.
-    prober.ask(Subject::Function(Function::C_LoginUser), Word::Plain, |prober| {
-        if prober.token.module().has_login_user() { None } else { Some(Answer::Refused(NOT_SUPPORTED)) }
+    prober.ask(Subject::Function(Function::C_LoginUser), Keyword::Plain, |prober| {
+        if prober.token.module().has_login_user() { None } else { Some(Answer::Rejected(NOT_SUPPORTED)) }
     });
 
-    ask_call(prober, GENERATE_RANDOM, Word::Plain);
-    ask_call(prober, SEED_RANDOM, Word::Plain);
-    ask_call_after(prober, Some(START_DIGEST), GET_STATE, Word::Plain);
+    ask_call(prober, GENERATE_RANDOM, Keyword::Plain);
+    ask_call(prober, SEED_RANDOM, Keyword::Plain);
+    ask_call_after(prober, Some(START_DIGEST), GET_STATE, Keyword::Plain);
 }
 
 /// Asks whether a session can start a digest or a search while another is active.
 fn ask_overlapping_operations(prober: &mut Prober<'_>) {
-    ask_call_after(prober, Some(START_DIGEST), START_DIGEST, Word::Twice);
-    ask_call_after(prober, Some(START_SEARCH), START_DIGEST, Word::DuringSearch);
-    ask_call_after(prober, Some(START_SEARCH), START_SEARCH, Word::Twice);
-    ask_call_after(prober, Some(START_DIGEST), START_SEARCH, Word::DuringDigest);
+    ask_call_after(prober, Some(START_DIGEST), START_DIGEST, Keyword::Twice);
+    ask_call_after(prober, Some(START_SEARCH), START_DIGEST, Keyword::DuringSearch);
+    ask_call_after(prober, Some(START_SEARCH), START_SEARCH, Keyword::Twice);
+    ask_call_after(prober, Some(START_DIGEST), START_SEARCH, Keyword::DuringDigest);
 }
 
 /// Asks which variants of `C_OpenSession` the device accepts.
 fn ask_session_flags(prober: &mut Prober<'_>) {
     let token = prober.token;
     let variants = [
-        (Word::ReadOnly, CKF_SERIAL_SESSION),
-        (Word::NotSerial, CKF_RW_SESSION),
-        (Word::Callback, CKF_SERIAL_SESSION | CKF_RW_SESSION),
+        (Keyword::ReadOnly, CKF_SERIAL_SESSION),
+        (Keyword::NotSerial, CKF_RW_SESSION),
+        (Keyword::Callback, CKF_SERIAL_SESSION | CKF_RW_SESSION),
     ];
 
-    for (word, flags) in variants {
-        prober.ask(Subject::Function(Function::C_OpenSession), word, |prober| {
-            let session = prober.call(|_| token.open_with(flags, word == Word::Callback));
+    for (keyword, flags) in variants {
+        prober.ask(Subject::Function(Function::C_OpenSession), keyword, |prober| {
+            let session = prober.call(|_| token.open_with(flags, keyword == Keyword::Callback));
             Some(Answer::from_result(&session))
         });
     }
@@ -214,15 +214,15 @@ fn ask_session_flags(prober: &mut Prober<'_>) {
 /// Asks whether the module implements a function. Any result other than `CKR_FUNCTION_NOT_SUPPORTED` shows
 /// that it does.
 fn ask_is_supported(prober: &mut Prober<'_>, (function, call): FunctionCall) -> bool {
-    prober.ask(Subject::Function(function), Word::Plain, |prober| match prober.call_in_new_session(call) {
-        Err(NOT_SUPPORTED) => Some(Answer::Refused(NOT_SUPPORTED)),
+    prober.ask(Subject::Function(function), Keyword::Plain, |prober| match prober.call_in_new_session(call) {
+        Err(NOT_SUPPORTED) => Some(Answer::Rejected(NOT_SUPPORTED)),
         _ => Some(Answer::Ok),
     })
 }
 
-/// Makes a call in a new session, and records its result as the answer to `word`.
-fn ask_call(prober: &mut Prober<'_>, call: FunctionCall, word: Word) {
-    ask_call_after(prober, None, call, word);
+/// Makes a call in a new session, and records its result as the answer to `keyword`.
+fn ask_call(prober: &mut Prober<'_>, call: FunctionCall, keyword: Keyword) {
+    ask_call_after(prober, None, call, keyword);
 }
 
 /// Like [`ask_call`], but first makes the call `setup` in the same session. If that fails, the question gets
@@ -231,9 +231,9 @@ fn ask_call_after(
     prober: &mut Prober<'_>,
     setup: Option<FunctionCall>,
     (function, call): FunctionCall,
-    word: Word,
+    keyword: Keyword,
 ) {
-    prober.ask(Subject::Function(function), word, |prober| {
+    prober.ask(Subject::Function(function), keyword, |prober| {
         let result = prober.call_in_new_session(|session| {
             if let Some((_, setup)) = setup
                 && setup(session).is_err()
@@ -245,6 +245,6 @@ fn ask_call_after(
             Ok(Some(Answer::Ok))
         });
 
-        result.unwrap_or_else(|code| Some(Answer::Refused(code)))
+        result.unwrap_or_else(|code| Some(Answer::Rejected(code)))
     });
 }

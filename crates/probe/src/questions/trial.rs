@@ -2,7 +2,7 @@
 
 use strongroom_model::{Blob, Hash, KeyType, Mechanism, MechanismType as M, Params, SignContext};
 use strongroom_twin::Operation::{self, Decrypt, Derive, Digest, Encrypt, Sign, Unwrap, Verify, Wrap};
-use strongroom_twin::{Kind, Measure, Question, Word, point};
+use strongroom_twin::{Keyword, Kind, Measure, Question, point};
 
 use crate::ffi::Parameters;
 
@@ -36,9 +36,9 @@ impl Trial {
         Self { data_len, ..self.clone() }
     }
 
-    /// Returns whether the trial answers the question `word`.
-    pub(super) fn asks(&self, word: Word) -> bool {
-        self.question == word.into()
+    /// Returns whether the trial answers the question `keyword`.
+    pub(super) fn asks(&self, keyword: Keyword) -> bool {
+        self.question == keyword.into()
     }
 
     pub(super) fn mechanism(&self) -> M {
@@ -64,7 +64,7 @@ impl Trial {
         for (question, params) in self.varied_params() {
             let mut trial = self.for_question(question);
             trial.parameters.mechanism.params = params;
-            trial.parameters.omits_source = trial.asks(Word::NoSource);
+            trial.parameters.omits_source = trial.asks(Keyword::NoSource);
             trials.push(trial);
         }
 
@@ -87,29 +87,29 @@ impl Trial {
                 // The salt of a baseline is as long as the hash, and RFC 8017 needs two more bytes.
                 let max_salt = MODULUS_LEN as u32 - 2 - salt;
                 vec![
-                    (Word::OtherMgf, Params::Pss { hash, mgf: other_hash(hash), salt }),
-                    (Word::NoSalt, Params::Pss { hash, mgf, salt: 0 }),
-                    (Word::ShortSalt, Params::Pss { hash, mgf, salt: 10 }),
-                    (Word::LongSalt, Params::Pss { hash, mgf, salt: max_salt }),
+                    (Keyword::OtherMgf, Params::Pss { hash, mgf: other_hash(hash), salt }),
+                    (Keyword::NoSalt, Params::Pss { hash, mgf, salt: 0 }),
+                    (Keyword::ShortSalt, Params::Pss { hash, mgf, salt: 10 }),
+                    (Keyword::LongSalt, Params::Pss { hash, mgf, salt: max_salt }),
                 ]
             }
             &Params::Oaep { hash, mgf, .. } => vec![
-                (Word::OtherMgf, Params::Oaep { hash, mgf: other_hash(hash), label: Blob::new() }),
-                (Word::Label, Params::Oaep { hash, mgf, label: sample_data(5) }),
-                (Word::NoSource, params.clone()),
+                (Keyword::OtherMgf, Params::Oaep { hash, mgf: other_hash(hash), label: Blob::new() }),
+                (Keyword::Label, Params::Oaep { hash, mgf, label: sample_data(5) }),
+                (Keyword::NoSource, params.clone()),
             ],
             Params::Gcm { iv, .. } => return varied_gcm_params(iv[0]),
             Params::Ecdh { kdf, public, .. } => {
-                let public = point::convert(public, Word::DerPoint).into();
-                vec![(Word::DerPoint, Params::Ecdh { kdf: *kdf, shared: Blob::new(), public })]
+                let public = point::convert(public, Keyword::DerPoint).into();
+                vec![(Keyword::DerPoint, Params::Ecdh { kdf: *kdf, shared: Blob::new(), public })]
             }
             Params::IvAndData { iv, .. } => {
-                vec![(Word::TooShort, Params::IvAndData { iv: iv.clone(), data: sample_data(16) })]
+                vec![(Keyword::TooShort, Params::IvAndData { iv: iv.clone(), data: sample_data(16) })]
             }
             _ => varied_params_by_mechanism(*kind),
         };
 
-        variations.into_iter().map(|(word, params)| (word.into(), params)).collect()
+        variations.into_iter().map(|(keyword, params)| (keyword.into(), params)).collect()
     }
 
     /// Returns the questions about multi-part operations and about a caller's mistakes.
@@ -122,21 +122,21 @@ impl Trial {
 
         let mut questions = Vec::new();
         if operation != Digest {
-            questions.push(Word::NoUsage.into());
+            questions.push(Keyword::NoUsage.into());
         }
         if matches!(operation, Digest | Sign | Verify | Encrypt | Decrypt) {
-            questions.push(Word::MultiPart.into());
+            questions.push(Keyword::MultiPart.into());
         }
         if operation == Wrap {
-            questions.push(Word::Unextractable.into());
+            questions.push(Keyword::Unextractable.into());
         }
 
         // Other ciphers detect corrupt input only by chance, so their answer wouldn't be reproducible.
         if operation == Verify || (operation == Decrypt && (is_authenticated || self.is_padded())) {
-            questions.push(Word::Damaged.into());
+            questions.push(Keyword::Damaged.into());
         }
         if operation == Verify || (operation == Decrypt && !is_authenticated && !is_rsa) {
-            questions.push(Word::TooShort.into());
+            questions.push(Keyword::TooShort.into());
         }
         questions
     }
@@ -217,25 +217,25 @@ fn varied_gcm_params(iv_byte: u8) -> Vec<(Question, Params)> {
     for tag_bits in [32_u8, 64, 96, 104, 112, 120] {
         variations.push((Question::Number(Measure::Tag, tag_bits.into()), gcm(12, 0, tag_bits)));
     }
-    variations.push((Word::Aad.into(), gcm(12, 3, 128)));
+    variations.push((Keyword::Aad.into(), gcm(12, 3, 128)));
     variations
 }
 
 /// Returns the variations that don't build on the baseline's parameters, which are mostly optional
 /// parameters.
-fn varied_params_by_mechanism(mechanism: M) -> Vec<(Word, Params)> {
+fn varied_params_by_mechanism(mechanism: M) -> Vec<(Keyword, Params)> {
     match mechanism {
         M::EDDSA => vec![
-            (Word::Parameters, Params::Eddsa { prehash: false, context: Blob::new() }),
-            (Word::Prehash, Params::Eddsa { prehash: true, context: Blob::new() }),
-            (Word::Context, Params::Eddsa { prehash: false, context: sample_data(5) }),
+            (Keyword::Parameters, Params::Eddsa { prehash: false, context: Blob::new() }),
+            (Keyword::Prehash, Params::Eddsa { prehash: true, context: Blob::new() }),
+            (Keyword::Context, Params::Eddsa { prehash: false, context: sample_data(5) }),
         ],
         M::ML_DSA | M::HASH_ML_DSA_SHA512 | M::SLH_DSA => {
             let context = SignContext { context: sample_data(5), ..SignContext::default() };
-            vec![(Word::Context, Params::Context(context))]
+            vec![(Keyword::Context, Params::Context(context))]
         }
-        M::AES_KEY_WRAP => vec![(Word::OwnIv, Params::Iv(sample_data(8)))],
-        M::AES_ECB_ENCRYPT_DATA => vec![(Word::TooShort, Params::Data(sample_data(16)))],
+        M::AES_KEY_WRAP => vec![(Keyword::OwnIv, Params::Iv(sample_data(8)))],
+        M::AES_ECB_ENCRYPT_DATA => vec![(Keyword::TooShort, Params::Data(sample_data(16)))],
         _ => Vec::new(),
     }
 }

@@ -77,7 +77,7 @@ impl KeyFile {
             return Ok(Self { path, encoding: FileEncoding::Der, parts });
         }
 
-        let encoding = match Encoding::of(content) {
+        let encoding = match Encoding::detect(content) {
             (Encoding::Utf8, _) => FileEncoding::Pem,
             _ => FileEncoding::Utf16Pem,
         };
@@ -259,7 +259,7 @@ impl KeyFile {
 
 impl Part {
     fn from_der(der: Blob) -> Self {
-        Self::Encoded(Encoded::of(&der), der)
+        Self::Encoded(Encoded::detect(&der), der)
     }
 
     fn from_pem_block(block: &Block<'_>) -> Self {

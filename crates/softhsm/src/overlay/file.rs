@@ -115,7 +115,7 @@ impl OverlayFile {
 
     /// Locks the token's directory until the returned file is dropped.
     fn lock_directory(&self) -> io::Result<File> {
-        let directory = files::open_folder(self.directory.path())?;
+        let directory = files::open_directory(self.directory.path())?;
         for _ in 0..MAX_LOCK_ATTEMPTS {
             if files::try_lock(&directory)? {
                 return Ok(directory);

@@ -26,7 +26,7 @@ impl Overlay {
     /// Returns a role's login epoch, a number that changes with its PIN, or `None` if the role has no PIN.
     pub fn epoch(&self, role: Role) -> Option<u64> {
         match self.pin_state(role) {
-            PinState::Unchanged => self.token.sealed_key(role).map(|key| ObjectId::of(&[&key.0]).0),
+            PinState::Unchanged => self.token.sealed_key(role).map(|key| ObjectId::from_content(&[&key.0]).0),
             PinState::Removed => None,
             PinState::Replaced(pin) => Some(pin.epoch),
         }
@@ -154,7 +154,7 @@ impl Overlay {
     /// the record stops applying as soon as SoftHSM changes the role's PIN.
     fn pin_key(&self, role: Role) -> Vec<u8> {
         let prefix = if role == Role::Admin { OFFICER_PIN_PREFIX } else { USER_PIN_PREFIX };
-        let sealed_key_hash = ObjectId::of(&[self.token.sealed_key_bytes(role)]);
+        let sealed_key_hash = ObjectId::from_content(&[self.token.sealed_key_bytes(role)]);
         [&[prefix], self.token.serial().as_bytes(), &sealed_key_hash.0.to_be_bytes()].concat()
     }
 }

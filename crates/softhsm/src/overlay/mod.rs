@@ -79,12 +79,12 @@ pub struct Summary {
 
 impl ObjectId {
     /// Derives an ID from the SHA-256 hash of the concatenated `parts`.
-    pub fn of(parts: &[&[u8]]) -> Self {
+    pub fn from_content(parts: &[&[u8]]) -> Self {
         let hash = digest(Hash::Sha256, parts);
         Self(u64::from_be_bytes(*hash.first_chunk().expect("SHA-256 is longer")) | (1 << 63))
     }
 
-    /// Returns whether the ID is a hash from [`Self::of`] rather than a handle.
+    /// Returns whether the ID is a hash from [`Self::from_content`] rather than a handle.
     pub const fn is_hash(self) -> bool {
         self.0 >> 63 == 1
     }
@@ -180,7 +180,7 @@ impl Overlay {
     /// Applies edits that are older than the overlay, so an existing record for the same object or PIN wins.
     ///
     /// The edits take effect in memory, and the next commit writes them.
-    pub fn assume(&mut self, edits: Vec<Edit>) {
+    pub fn stage_if_absent(&mut self, edits: Vec<Edit>) {
         for edit in edits {
             self.file.stage_if_absent(self.encode_edit(edit));
         }
@@ -335,7 +335,7 @@ fn object_names(token: &Token) -> BTreeMap<ObjectId, String> {
         .filter(|(_, attributes)| !attributes.is_empty())
         .map(|(name, attributes)| {
             let content = Blob::from(object_file::encode(attributes));
-            (ObjectId::of(&[name.as_bytes(), &content]), name.clone())
+            (ObjectId::from_content(&[name.as_bytes(), &content]), name.clone())
         })
         .collect()
 }

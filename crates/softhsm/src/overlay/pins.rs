@@ -97,7 +97,7 @@ impl Pin {
 
     /// Decrypts the keys. Returns `None` if `pin` is wrong.
     pub(super) fn open(&self, pin: &[u8]) -> Option<Keys> {
-        let hash = password::recompute(password::typed(pin), &self.parameters)?;
+        let hash = password::recompute(password::normalize(pin), &self.parameters)?;
         let bytes = key_from_hash(&hash).open(&[], &self.sealed_keys).ok()?;
 
         if ![OVERLAY_KEY_LEN, OVERLAY_KEY_LEN + TOKEN_KEY_LEN].contains(&bytes.len()) {

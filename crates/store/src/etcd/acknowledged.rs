@@ -26,7 +26,7 @@ pub struct Acknowledged {
 }
 
 /// Storage on this machine for the last acknowledged state.
-pub trait Memo: Send {
+pub trait CheckpointMarker: Send {
     /// Returns the last acknowledged state, or `None` if none has been recorded.
     ///
     /// # Errors
@@ -56,7 +56,7 @@ impl AcknowledgedFile {
     }
 }
 
-impl Memo for AcknowledgedFile {
+impl CheckpointMarker for AcknowledgedFile {
     fn read(&mut self) -> Result<Option<Acknowledged>, StoreError> {
         if self.marker.is_none() {
             self.marker = CommitMarker::open(&self.path)?;

@@ -42,7 +42,7 @@ pub trait EtcdClient: Send + Sync {
     fn now(&self) -> Duration;
 
     /// Returns the wall-clock time, in seconds since 1970.
-    fn clock(&self) -> u64;
+    fn unix_time(&self) -> u64;
 
     /// Waits until the count of `signal` differs from `seen`, or until `timeout` has passed.
     fn wait_for_signal(&self, signal: &Signal, seen: u64, timeout: Duration) {
@@ -112,8 +112,8 @@ impl TxnResponse {
     }
 
     /// Returns the revision that last modified the record `key`, or 0 if the response has no such record.
-    pub fn changed(&self, key: &[u8]) -> EtcdRevision {
-        self.record(key).map_or(0, |record| record.changed)
+    pub fn mod_revision(&self, key: &[u8]) -> EtcdRevision {
+        self.record(key).map_or(0, |record| record.mod_revision)
     }
 }
 
@@ -125,7 +125,7 @@ pub struct EtcdRecord {
     /// The stored value.
     pub value: Vec<u8>,
     /// The etcd revision that last modified the key.
-    pub changed: EtcdRevision,
+    pub mod_revision: EtcdRevision,
 }
 
 /// A change to a key, as reported by a watch.

@@ -34,7 +34,7 @@ impl EtcdStore {
 
             // Only a presence that was written after this daemon started has a recent clock reading.
             let peers = self.active_peers(&response);
-            let own_clock = self.client.clock().cast_signed();
+            let own_clock = self.client.unix_time().cast_signed();
             let skews: Vec<i64> = peers
                 .iter()
                 .filter(|(mod_revision, _)| *mod_revision > start_revision)
@@ -54,7 +54,7 @@ impl EtcdStore {
             .records
             .iter()
             .filter(|record| record.key != self.keys.own_presence)
-            .filter_map(|record| Some((record.changed, decode::<Presence>(&record.value).ok()?)))
+            .filter_map(|record| Some((record.mod_revision, decode::<Presence>(&record.value).ok()?)))
             .filter(|(_, presence)| !presence.is_excluded)
             .collect()
     }

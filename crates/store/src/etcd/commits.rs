@@ -215,7 +215,7 @@ impl EtcdStore {
         }
         self.check_fence(response.record(&self.keys.fence))?;
 
-        if response.changed(&self.keys.head) != expected.head.etcd_revision {
+        if response.mod_revision(&self.keys.head) != expected.head.etcd_revision {
             return Ok(Outcome::Conflict(self.head_revision(response)?));
         }
 
@@ -242,7 +242,7 @@ impl EtcdStore {
             return Err(self.state.stop(&mut inner, message));
         }
 
-        inner.fence_revision = inner.fence_revision.max(fence.changed);
+        inner.fence_revision = inner.fence_revision.max(fence.mod_revision);
         Ok(())
     }
 
@@ -287,7 +287,7 @@ impl EtcdStore {
             // The fence was written either by the commit, or by an earlier iteration whose response was lost.
             let was_executed = decode::<Fence>(&fence.value)?.commit == commit_id;
             self.state.lock().unresolved_commit = None;
-            return Ok(if was_executed { Some(fence.changed) } else { None });
+            return Ok(if was_executed { Some(fence.mod_revision) } else { None });
         }
     }
 

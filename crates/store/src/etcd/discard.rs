@@ -63,7 +63,7 @@ impl EtcdStore {
     pub fn discard(&self, records: &[EtcdRecord]) -> Result<(), StoreError> {
         let head = records.iter().find(|record| record.key == self.keys.head);
         let response = self.transact(Transaction {
-            when: vec![(self.keys.head.clone(), head.map_or(0, |head| head.changed))],
+            when: vec![(self.keys.head.clone(), head.map_or(0, |head| head.mod_revision))],
             then: vec![
                 Operation::DeleteAll(self.keys.records()),
                 Operation::Delete(self.keys.large_commit.clone()),

@@ -115,7 +115,7 @@ impl EtcdStore {
             applied,
             is_excluded: is_starting,
             is_starting,
-            clock: self.client.clock(),
+            clock: self.client.unix_time(),
             place: self.place.clone(),
             nodes: self.state.lock().nodes.clone(),
         }
@@ -131,7 +131,7 @@ impl EtcdStore {
         let response = self.client.transact(&transaction)?;
 
         // A presence that is older than the known one indicates a restored etcd, and must not be overwritten.
-        let current_revision = response.changed(&self.keys.own_presence);
+        let current_revision = response.mod_revision(&self.keys.own_presence);
         if response.succeeded || current_revision <= known.presence_revision {
             return Ok(response);
         }
@@ -227,10 +227,10 @@ impl EtcdStore {
     fn process_response(&self, response: &TxnResponse, sent_at: Duration, known: KnownRevisions) {
         let now = self.client.now();
         let revision = self.head_revision(response).unwrap_or(0);
-        let presence_revision = response.changed(&self.keys.own_presence);
+        let presence_revision = response.mod_revision(&self.keys.own_presence);
         let is_stale = revision < known.latest_commit.max(known.applied)
             || response.revision < known.latest_etcd_revision
-            || response.changed(&self.keys.fence) < known.fence_revision
+            || response.mod_revision(&self.keys.fence) < known.fence_revision
             || presence_revision < known.presence_revision;
 
         let mut inner = self.state.lock();
@@ -243,7 +243,7 @@ impl EtcdStore {
         }
 
         inner.stale_since = None;
-        inner.loss_revision = response.changed(&self.keys.loss);
+        inner.loss_revision = response.mod_revision(&self.keys.loss);
         inner.latest_etcd_revision = inner.latest_etcd_revision.max(response.revision);
         inner.presence_revision = presence_revision;
         self.state.update_peers(&mut inner, &response.records, now);

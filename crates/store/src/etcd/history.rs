@@ -64,7 +64,7 @@ impl EtcdStore {
         }
 
         let checkpoint = store.find_checkpoint(&response, acknowledged);
-        Ok(checkpoint.is_some_and(|checkpoint| checkpoint.changed >= acknowledged.etcd))
+        Ok(checkpoint.is_some_and(|checkpoint| checkpoint.mod_revision >= acknowledged.etcd))
     }
 
     /// Accepts etcd's current state, and gives up the lost changes. Daemons that detect the same loss later
@@ -102,7 +102,7 @@ impl EtcdStore {
     ) -> Result<bool, StoreError> {
         let acknowledged = self.acknowledged();
         if response.cluster == acknowledged.cluster
-            && response.changed(&self.checkpoint_key) >= checkpoint_revision
+            && response.mod_revision(&self.checkpoint_key) >= checkpoint_revision
             && !self.has_loss(response)
         {
             return Ok(true);
@@ -155,7 +155,7 @@ impl EtcdStore {
         keep: Option<&EtcdRecord>,
     ) -> Vec<Operation> {
         let mut newest_first = self.own_checkpoints(response);
-        newest_first.sort_by_key(|record| std::cmp::Reverse(record.changed));
+        newest_first.sort_by_key(|record| std::cmp::Reverse(record.mod_revision));
 
         newest_first
             .into_iter()
@@ -226,15 +226,15 @@ impl EtcdStore {
         let checkpoint = self.find_checkpoint(response, acknowledged);
         if checkpoint.is_none() && acknowledged.start.is_some() {
             let own = self.own_checkpoints(response);
-            let may_be_deleted =
-                own.len() >= MAX_CHECKPOINTS && own.iter().all(|record| record.changed > acknowledged.etcd);
+            let may_be_deleted = own.len() >= MAX_CHECKPOINTS
+                && own.iter().all(|record| record.mod_revision > acknowledged.etcd);
             return Ok(Some(if may_be_deleted { Mismatch::Unverifiable } else { Mismatch::LostHere }));
         }
 
         // Comparing the revisions also detects records that were rolled back by hand. For a marker from
         // version 0.5, which has no checkpoint, it is the only possible check.
         let revision = self.head_revision(response)?;
-        let etcd_revision = checkpoint.map_or(response.revision, |record| record.changed);
+        let etcd_revision = checkpoint.map_or(response.revision, |record| record.mod_revision);
         if etcd_revision < acknowledged.etcd || revision < acknowledged.revision {
             return Ok(Some(Mismatch::LostHere));
         }
@@ -248,11 +248,11 @@ impl EtcdStore {
     /// Writes the loss record, which stops the daemons that don't know of the lost changes. Returns `false`
     /// if the write shows that `response` was stale.
     fn publish_loss(&self, response: &TxnResponse, acknowledged: Acknowledged) -> Result<bool, StoreError> {
-        let loss_revision = response.changed(&self.keys.loss);
+        let loss_revision = response.mod_revision(&self.keys.loss);
         let mut when = vec![(self.keys.loss.clone(), loss_revision)];
         if let Some(checkpoint_id) = acknowledged.start {
             when.push(match self.find_checkpoint(response, acknowledged) {
-                Some(checkpoint) => (checkpoint.key.clone(), checkpoint.changed),
+                Some(checkpoint) => (checkpoint.key.clone(), checkpoint.mod_revision),
                 None => (self.keys.checkpoint(checkpoint_id), 0),
             });
         }

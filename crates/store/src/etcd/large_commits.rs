@@ -47,7 +47,7 @@ impl EtcdStore {
 
         // Each transaction requires that the commit is still pending, so that none can overwrite a later
         // commit.
-        let when = vec![(key.clone(), record.changed)];
+        let when = vec![(key.clone(), record.mod_revision)];
         for part in parts {
             let writes = decode::<Part>(&part.value)?.writes;
             let writes = writes.into_iter().map(|PartWrite { key, value }| Write { key, value });

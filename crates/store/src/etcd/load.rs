@@ -38,7 +38,7 @@ impl EtcdStore {
 
             self.restart_watch(
                 &metadata,
-                Position { revision, etcd_revision: metadata.changed(&self.keys.head) },
+                Position { revision, etcd_revision: metadata.mod_revision(&self.keys.head) },
             );
             return Ok(Snapshot { revision, records });
         }

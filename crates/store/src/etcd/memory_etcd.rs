@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use parking_lot::Mutex;
 
 use super::client::*;
-use super::{Acknowledged, DaemonId, EtcdParts, EtcdStore, KeyCipher, Memo};
+use super::{Acknowledged, CheckpointMarker, DaemonId, EtcdParts, EtcdStore, KeyCipher};
 use crate::{Store, StoreError};
 
 /// The maximum number of operations in a transaction, which is etcd's default.
@@ -162,7 +162,7 @@ fn check_limits(Transaction { when, then, otherwise, .. }: &Transaction) -> Resu
 }
 
 fn to_record(key: &[u8], (value, mod_revision): &(Vec<u8>, EtcdRevision)) -> EtcdRecord {
-    EtcdRecord { key: key.to_vec(), value: value.clone(), changed: *mod_revision }
+    EtcdRecord { key: key.to_vec(), value: value.clone(), mod_revision: *mod_revision }
 }
 
 /// A watcher, with the prefix of the keys that it watches.
@@ -219,7 +219,7 @@ impl MemoryEtcd {
             daemon: DaemonId([machine; 16]),
             machine: format!("machine-{machine}"),
             place: vec![machine],
-            memo: Box::new(MemoryMarker::default()),
+            marker: Box::new(MemoryMarker::default()),
         };
         Arc::new(EtcdStore::open(parts).expect("a new store"))
     }
@@ -274,7 +274,7 @@ impl EtcdClient for MemoryEtcd {
         self.created_at.elapsed() + *self.skipped.lock()
     }
 
-    fn clock(&self) -> u64 {
+    fn unix_time(&self) -> u64 {
         SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
     }
 }
@@ -297,7 +297,7 @@ impl KeyCipher for PlainKeys {
 #[derive(Clone, Default)]
 pub struct MemoryMarker(pub Arc<Mutex<Option<Acknowledged>>>);
 
-impl Memo for MemoryMarker {
+impl CheckpointMarker for MemoryMarker {
     fn read(&mut self) -> Result<Option<Acknowledged>, StoreError> {
         Ok(*self.0.lock())
     }

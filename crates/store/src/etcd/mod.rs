@@ -22,6 +22,7 @@ mod history;
 mod keys;
 mod large_commits;
 mod load;
+#[cfg(any(test, feature = "testing"))]
 mod memory_etcd;
 mod remote_logins;
 mod shared_store;
@@ -37,7 +38,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use strongroom_formats::v2::Head;
 
-pub use self::acknowledged::{Acknowledged, AcknowledgedFile, Memo};
+pub use self::acknowledged::{Acknowledged, AcknowledgedFile, CheckpointMarker};
 pub use self::client::{
     EtcdClient, EtcdError, EtcdEvent, EtcdRecord, EtcdRevision, Operation, Signal, Transaction, TxnResponse,
     Watch, Watcher,
@@ -45,6 +46,7 @@ pub use self::client::{
 pub use self::history::MAX_CHECKPOINTS;
 pub use self::keys::KeyCipher;
 use self::keys::{Keys, decode};
+#[cfg(any(test, feature = "testing"))]
 pub use self::memory_etcd::{EtcdContent, MemoryEtcd, MemoryMarker, PlainKeys};
 use self::remote_logins::RemoteLogins;
 pub use self::remote_logins::{ProgramId, RemoteLogin};
@@ -90,7 +92,7 @@ pub struct EtcdParts {
     /// Identifies the machine and the home directory. No two running processes have the same place.
     pub place: Vec<u8>,
     /// The local record of the last state that this daemon acknowledged.
-    pub memo: Box<dyn Memo>,
+    pub marker: Box<dyn CheckpointMarker>,
 }
 
 /// A [`Store`] in etcd, which several daemons can share.
@@ -110,7 +112,7 @@ pub struct EtcdStore {
     state: Arc<State>,
     remote_logins: RemoteLogins,
     watch: Mutex<Option<Watch>>,
-    marker: Mutex<Box<dyn Memo>>,
+    marker: Mutex<Box<dyn CheckpointMarker>>,
     /// Serializes commits and loads, because each takes several steps that must not interleave.
     operation_lock: Mutex<()>,
 }
@@ -130,7 +132,7 @@ impl EtcdStore {
     }
 
     fn new(parts: EtcdParts) -> Self {
-        let EtcdParts { client, prefix, checkpoints, cipher, daemon, machine, place, memo } = parts;
+        let EtcdParts { client, prefix, checkpoints, cipher, daemon, machine, place, marker } = parts;
         let keys = Arc::new(Keys::new(&prefix, &checkpoints, daemon));
         let checkpoint_id = rand::random();
 
@@ -147,7 +149,7 @@ impl EtcdStore {
             checkpoint_id,
             remote_logins: RemoteLogins::default(),
             watch: Mutex::default(),
-            marker: Mutex::new(memo),
+            marker: Mutex::new(marker),
             operation_lock: Mutex::default(),
         }
     }

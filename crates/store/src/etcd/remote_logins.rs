@@ -171,7 +171,7 @@ impl EtcdStore {
             let Some(revision) = self.trusted_head_revision(&response) else { break };
             *stored = match response.record(&key) {
                 None => StoredList::Deleted(revision),
-                Some(list) if list.value.starts_with(&self.start) => StoredList::Written(list.changed),
+                Some(list) if list.value.starts_with(&self.start) => StoredList::Written(list.mod_revision),
                 Some(_) => break,
             };
             if response.succeeded || matches!(stored, StoredList::Deleted(_)) {

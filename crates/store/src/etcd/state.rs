@@ -198,7 +198,7 @@ impl State {
         for record in records {
             if let KeyKind::Presence(id) = self.keys.kind(&record.key) {
                 present_ids.push(id);
-                self.update_peer(inner, id, Some(&record.value), record.changed, now);
+                self.update_peer(inner, id, Some(&record.value), record.mod_revision, now);
             }
         }
 

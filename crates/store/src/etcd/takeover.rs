@@ -36,7 +36,7 @@ impl EtcdStore {
                     "an earlier version left no checkpoint in etcd, so only revisions were compared"
                 );
             }
-            let loss_revision = metadata.changed(&self.keys.loss);
+            let loss_revision = metadata.mod_revision(&self.keys.loss);
             self.record_takeover(&response, loss_revision, acknowledged.map_or(0, |state| state.revision));
             return Ok(());
         }
@@ -62,8 +62,10 @@ impl EtcdStore {
         then.extend(self.delete_old_checkpoints(metadata, last_checkpoint));
 
         Transaction {
-            when: vec![(self.keys.loss.clone(), metadata.changed(&self.keys.loss))],
-            not_before: Vec::from_iter(last_checkpoint.map(|record| (record.key.clone(), record.changed))),
+            when: vec![(self.keys.loss.clone(), metadata.mod_revision(&self.keys.loss))],
+            not_before: Vec::from_iter(
+                last_checkpoint.map(|record| (record.key.clone(), record.mod_revision)),
+            ),
             then,
             ..Transaction::default()
         }

@@ -10,9 +10,9 @@ pub(crate) fn open_at<C: EtcdClient + 'static>(
     client: &Arc<C>,
     daemon: u8,
     place: &[u8],
-    memo: &MemoryMarker,
+    marker: &MemoryMarker,
 ) -> Result<Arc<EtcdStore>, StoreError> {
-    EtcdStore::open(parts_at(client, daemon, place, memo)).map(Arc::new)
+    EtcdStore::open(parts_at(client, daemon, place, marker)).map(Arc::new)
 }
 
 /// Returns the parts of such a store.
@@ -20,7 +20,7 @@ pub(crate) fn parts_at<C: EtcdClient + 'static>(
     client: &Arc<C>,
     daemon: u8,
     place: &[u8],
-    memo: &MemoryMarker,
+    marker: &MemoryMarker,
 ) -> EtcdParts {
     EtcdParts {
         checkpoints: b"/checkpoints/".to_vec(),
@@ -30,6 +30,6 @@ pub(crate) fn parts_at<C: EtcdClient + 'static>(
         daemon: DaemonId([daemon; 16]),
         machine: format!("machine-{daemon}"),
         place: place.to_vec(),
-        memo: Box::new(memo.clone()),
+        marker: Box::new(marker.clone()),
     }
 }

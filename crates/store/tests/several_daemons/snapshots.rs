@@ -12,16 +12,16 @@ const LOST_ELSEWHERE: &str = "lacks changes that another machine has acknowledge
 struct Machine {
     client: Arc<Altered>,
     number: u8,
-    memo: MemoryMarker,
+    marker: MemoryMarker,
 }
 
 impl Machine {
     fn new(etcd: &Arc<MemoryEtcd>, number: u8) -> Self {
-        Self { client: Arc::new(Altered::skipping_waits(etcd)), number, memo: MemoryMarker::default() }
+        Self { client: Arc::new(Altered::skipping_waits(etcd)), number, marker: MemoryMarker::default() }
     }
 
     fn parts(&self) -> EtcdParts {
-        parts_at(&self.client, self.number, &[self.number], &self.memo)
+        parts_at(&self.client, self.number, &[self.number], &self.marker)
     }
 
     fn start(&self) -> EtcdStore {
@@ -206,8 +206,10 @@ fn outdated_read_stops_no_daemon() {
 fn old_copy_of_a_home_is_verified_or_says_that_it_cannot_be() {
     let (etcd, first, second) = machines();
     change(&first.start(), 1);
-    let copy =
-        Machine { memo: MemoryMarker(Arc::new(Mutex::new(*first.memo.0.lock()))), ..Machine::new(&etcd, 1) };
+    let copy = Machine {
+        marker: MemoryMarker(Arc::new(Mutex::new(*first.marker.0.lock()))),
+        ..Machine::new(&etcd, 1)
+    };
 
     for _ in 1..MAX_CHECKPOINTS {
         first.start();
@@ -224,13 +226,13 @@ fn memo_without_a_checkpoint_is_compared_by_numbers() {
     let (etcd, first, second) = machines();
     let empty = etcd.snapshot();
     change(&first.start(), 2);
-    let legacy = first.memo.0.lock().map(|known| Acknowledged { start: None, ..known });
+    let legacy = first.marker.0.lock().map(|known| Acknowledged { start: None, ..known });
 
-    *first.memo.0.lock() = legacy;
+    *first.marker.0.lock() = legacy;
     first.start();
-    assert!(first.memo.0.lock().unwrap().start.is_some());
+    assert!(first.marker.0.lock().unwrap().start.is_some());
 
-    *first.memo.0.lock() = legacy;
+    *first.marker.0.lock() = legacy;
     etcd.restore(empty);
     first.expect_refusal(LOST_HERE);
     second.expect_refusal(LOST_ELSEWHERE);

@@ -45,8 +45,8 @@ pub(super) fn parse_sequence_number(text: &str) -> Result<u64, ValueError> {
 /// seconds.
 pub(super) fn parse_duration(text: &str) -> Result<Duration, ValueError> {
     let text = text.to_ascii_lowercase();
-    strongroom_faults::duration(&text)
-        .or_else(|| strongroom_faults::duration(&format!("{text}s")))
+    strongroom_faults::parse_duration(&text)
+        .or_else(|| strongroom_faults::parse_duration(&format!("{text}s")))
         .filter(|duration| !duration.is_zero() && *duration <= 7 * MAX_DELAY)
         .ok_or(ValueError::Duration)
 }

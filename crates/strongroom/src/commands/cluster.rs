@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use strongroom_client::Config;
 use strongroom_daemon_control::{BackupInfo, ClusterStatus, ControlRequest, Renewal, Status, call};
 use strongroom_daemon_home::Home;
-use strongroom_explore::report::count;
 use strongroom_model::{NodeId, Quirk};
 use strongroom_text::CommandTarget;
+use strongroom_text::format::pluralize;
 use strongroom_wire::{ClusterInfo, Extras, Request, Response};
 
 use super::{backup, certificates, mtls, node};
@@ -64,7 +64,7 @@ fn rotate_masking_key(selector: &ClusterSelector) -> Result<Output, CliError> {
     let ClusterStatus { name, objects, .. } = call(&home, ControlRequest::RotateMaskingKey { cluster })
         .map_err(map_rejection(ErrorCode::Cluster))?;
 
-    let sealed = count(objects as usize, "token object");
+    let sealed = pluralize(objects as usize, "token object");
     let text = paragraph(format!("Cluster {name} has a new masking key, which seals its {sealed}."));
     let text = backup::back_up_new_key(text, &home, &name);
     Ok(text.with_json(json!({"cluster": name, "objects": objects})))
@@ -84,7 +84,7 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
         return Err(CliError::new(ErrorCode::Cluster, message));
     };
 
-    let objects = count(cluster.objects as usize, "token object");
+    let objects = pluralize(cluster.objects as usize, "token object");
     let scope = if cluster.is_shared { " on all machines" } else { "" };
     confirm_deletion(name, &format!("with {objects}{scope}"), is_confirmed)?;
 

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::{fs, io};
 
 use serde_json::json;
-use strongroom_os::places::client::key_storage_folder;
+use strongroom_os::places::client::key_storage_directory;
 
 use crate::args::KspCommand;
 use crate::error::{CliError, ErrorCode};
@@ -17,7 +17,7 @@ use crate::system::libraries::{self, KSP_LIBRARY};
 
 /// Runs a subcommand of `ksp`. Fails on systems other than Windows.
 pub(crate) fn run(command: &KspCommand) -> Result<Output, CliError> {
-    let directory = key_storage_folder().ok_or_else(|| {
+    let directory = key_storage_directory().ok_or_else(|| {
         CliError::new(ErrorCode::Usage, "the key storage provider needs Windows: run this command there")
     })?;
     let library = directory.join(KSP_LIBRARY);

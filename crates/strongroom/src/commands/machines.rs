@@ -9,8 +9,8 @@ use serde_json::json;
 use strongroom_daemon_control::{ClusterStatus, ControlRequest, Invited, Part, Status, call};
 use strongroom_daemon_home::{AwsApi, Home};
 use strongroom_daemon_machines::{accept_older, acknowledged_clusters, join as join_installation};
-use strongroom_explore::report::{count, duration};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
+use strongroom_text::format::{human_duration, pluralize};
 
 use super::{node, serve, status};
 use crate::args::{AcceptStore, HomeOption, Join, MoveStore, StoreCommand};
@@ -34,7 +34,7 @@ pub(crate) fn invite(option: &HomeOption) -> Result<Output, CliError> {
 
     let text = paragraph(format!(
         "Give this invitation to `strongroom join` on the other machine within {}, and keep it secret:",
-        duration(valid_seconds as f64)
+        human_duration(valid_seconds as f64)
     ));
     Ok(text
         .copyable(&invitation)
@@ -86,7 +86,7 @@ fn add_local_nodes(home: &Home, status: &Status, arguments: &Join) -> Result<(),
 }
 
 fn describe_join(home: &Home, module: &Path, status: &Status) -> Output {
-    let clusters = count(status.clusters.len(), "cluster");
+    let clusters = pluralize(status.clusters.len(), "cluster");
     let text = paragraph(format!("This machine has joined, and serves {clusters}.")).fields([
         ("module", module.display().to_string()),
         ("config", home.client_config().display().to_string()),

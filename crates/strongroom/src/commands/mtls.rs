@@ -58,7 +58,7 @@ fn register(
             "cloudhsm-cli takes trust anchors only as PEM: convert it with \
              `openssl x509 -inform DER -in {}`; {}",
             file.path(),
-            Quirk::VendorCli.remedy()
+            Quirk::VendorCli.hint()
         );
         return Err(CliError::new(ErrorCode::FileContent, message));
     }

@@ -89,7 +89,7 @@ pub(super) fn nodes_output(text: Text, cluster: &ClusterStatus) -> Output {
     append_table(text.blank_line(), cluster).with_json(json!({
         "cluster": cluster.name,
         "revision": cluster.revision,
-        "nodes": cluster.nodes.iter().map(json).collect::<Vec<_>>(),
+        "nodes": cluster.nodes.iter().map(node_json).collect::<Vec<_>>(),
     }))
 }
 

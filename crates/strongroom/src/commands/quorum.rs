@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use strongroom_explore::report::{count, duration};
 use strongroom_model::{Handle, ObjectClass, Role, Service};
+use strongroom_text::format::{human_duration, pluralize};
 use strongroom_wire::{ChallengeKind, Extras, QuorumSettings, QuorumTokenInfo, Request, Response};
 
 use super::key::find_half;
@@ -236,7 +236,7 @@ impl ListedToken {
     fn to_row(&self) -> Row {
         let token = &self.info;
         let approvals = format!("{} of {}", token.approvals, token.required);
-        let time_left = duration(token.seconds_left as f64);
+        let time_left = human_duration(token.seconds_left as f64);
         let key = token.key.map(|key| key.reference()).unwrap_or_default();
         let row = Row::new(&[&token.user, &token.service, &approvals, &time_left, &key]);
 
@@ -276,7 +276,7 @@ fn set_value(
     session.execute(&extras, &Request::SetQuorumValue { service, value })?;
 
     let text =
-        paragraph(format!("The service {service} needs {} now.", count(usize::from(value), "approval")));
+        paragraph(format!("The service {service} needs {} now.", pluralize(usize::from(value), "approval")));
     Ok(text.with_json("Set quorum value successful".into()))
 }
 

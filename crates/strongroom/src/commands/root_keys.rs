@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::json;
 use strongroom_daemon_control::{ControlRequest, KeyCopies, RotatedKeys, call};
 use strongroom_daemon_home::{Home, HomeError, RootKeys, make_directory};
-use strongroom_os::files::PRIVATE_FOLDER;
+use strongroom_os::files::PRIVATE_DIRECTORY;
 
 use crate::args::RootKeysCommand;
 use crate::daemon::{self, map_rejection};
@@ -69,7 +69,7 @@ fn generate(directory: &Path) -> Result<Output, CliError> {
         return Err(CliError::new(ErrorCode::FileExists, message));
     }
 
-    make_directory(directory.path(), PRIVATE_FOLDER)?;
+    make_directory(directory.path(), PRIVATE_DIRECTORY)?;
     RootKeys::generate()
         .write(directory.path())
         .map_err(|error| HomeError::io("write keys to", directory.path(), error))?;

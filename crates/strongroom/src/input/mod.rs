@@ -51,7 +51,7 @@ fn read_line(
     }
 
     let encoding = detected_encoding.unwrap_or(Encoding::Utf8);
-    let bom_len = if encoding == Encoding::Utf8 { 0 } else { Encoding::of(&bytes).1 };
+    let bom_len = if encoding == Encoding::Utf8 { 0 } else { Encoding::detect(&bytes).1 };
     let mut line = encoding
         .decode(&bytes[bom_len..])
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, format!("it {error}")))?;
@@ -74,7 +74,7 @@ fn read_line_bytes(
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
 
-        let encoding = *detected_encoding.get_or_insert_with(|| Encoding::of(&bytes).0);
+        let encoding = *detected_encoding.get_or_insert_with(|| Encoding::detect(&bytes).0);
         if encoding == Encoding::Utf16Le && bytes.len() % 2 == 1 {
             // The read has stopped in the middle of a UTF-16 code unit, whose second byte is still missing.
             reader.by_ref().take(1).read_to_end(&mut bytes)?;

@@ -159,7 +159,7 @@ pub(crate) fn read_new(
 /// [`password::typed`].
 pub(crate) fn trimmed(raw: &str) -> Zeroizing<String> {
     // Only whole characters are removed, so the conversion back to a string is lossless.
-    let bytes = password::typed(raw.as_bytes());
+    let bytes = password::normalize(raw.as_bytes());
     Zeroizing::new(String::from_utf8_lossy(bytes).into_owned())
 }
 

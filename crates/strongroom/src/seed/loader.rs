@@ -269,7 +269,7 @@ impl<'a> Loader<'a> {
         let mut objects = Vec::new();
         for info in self.own_objects(&template)? {
             let attributes =
-                self.session.attributes(info.handle, &StoredObject::wanted_attributes(info.class))?;
+                self.session.attributes(info.handle, &StoredObject::compared_attributes(info.class))?;
             let has_check_value = with_check_value.iter().any(|found| found.handle == info.handle);
             objects.push(StoredObject { info, attributes, has_check_value });
         }

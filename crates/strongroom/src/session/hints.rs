@@ -121,8 +121,8 @@ impl Session {
         key: Option<Handle>,
     ) -> Result<QuorumRequirement, CliError> {
         let approvals = match key {
-            Some(key) if service == Service::KeyUsage => self.ownership(key)?.terms.use_quorum,
-            Some(key) => self.ownership(key)?.terms.manage_quorum,
+            Some(key) if service == Service::KeyUsage => self.ownership(key)?.acl.use_quorum,
+            Some(key) => self.ownership(key)?.acl.manage_quorum,
             None => self.try_call(&Request::QuorumSettings)?.into_quorum_settings()?.of(service).unwrap_or(1),
         };
         Ok(QuorumRequirement { service, key, approvals })
@@ -277,7 +277,7 @@ impl Session {
 
     /// Queries the quorum for wrapping a key, or for wrapping or unwrapping with it.
     fn wrap_requirement(&self, key: Handle) -> Result<QuorumRequirement, CliError> {
-        let (service, approvals) = self.ownership(key)?.terms.wrap_quorum();
+        let (service, approvals) = self.ownership(key)?.acl.wrap_quorum();
         Ok(QuorumRequirement { service, key: Some(key), approvals })
     }
 
@@ -287,7 +287,7 @@ impl Session {
         users.retain(|user| user.role == requirement.service.approvers());
 
         if let Some(key) = requirement.key {
-            let Ownership { owner, terms: acl } = self.ownership(key)?;
+            let Ownership { owner, acl } = self.ownership(key)?;
             users.retain(|user| owner.as_ref() == Some(&user.name) || acl.share_with.contains(&user.name));
         }
 

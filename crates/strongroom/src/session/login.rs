@@ -150,8 +150,9 @@ impl Session {
     /// Removes an outdated password from `secrets.json`, and returns the error that reports this. If every
     /// command kept trying the password, the cluster would lock the user out.
     fn discard_saved_password(&self, role: Role, user: &UserName) -> CliError {
-        let removal =
-            Secrets::update(self.home(), |secrets| secrets.forget_password(self.cluster(), role, user));
+        let removal = Secrets::update(self.home(), |secrets| {
+            secrets.discard_wrong_password(self.cluster(), role, user)
+        });
 
         let file = self.home().secrets();
         let outcome = if removal.is_ok() {

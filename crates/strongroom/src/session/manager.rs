@@ -122,7 +122,7 @@ impl SessionManager {
         // Clones have the same users, but no passwords are saved for the clone that was restored from a
         // backup.
         let source_has_no_secrets = Secrets::load_if_readable(source.home())
-            .is_ok_and(|secrets| secrets.of(source.cluster()).is_none());
+            .is_ok_and(|secrets| secrets.get(source.cluster()).is_none());
         let identity = if source_has_no_secrets {
             destination.identity(destination_access, default_role)?
         } else {

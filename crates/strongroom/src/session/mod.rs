@@ -16,7 +16,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use strongroom_client::{Client, ClusterConfig, Patience, Route, SendOptions};
+use strongroom_client::{Client, ClusterConfig, ReconnectPolicy, Route, SendOptions};
 use strongroom_daemon_home::Home;
 use strongroom_model::{
     AttributeType, Attributes, Error, Handle, NodeId, ObjectInfo, ProfileSettings, Quirk, ReturnCode, limits,
@@ -35,7 +35,7 @@ const DEFAULT_SEND_OPTIONS: SendOptions<'static> = SendOptions {
     route: Route::Any,
     session: SESSION_ID,
     extras: None,
-    patience: Patience::Reconnect,
+    reconnect: ReconnectPolicy::Reconnect,
     long_data: &[],
     destination: None,
 };
@@ -152,7 +152,7 @@ impl Session {
             thread::spawn(move || {
                 let options = SendOptions {
                     route: Route::Node(node),
-                    patience: Patience::TryOnce,
+                    reconnect: ReconnectPolicy::TryOnce,
                     ..DEFAULT_SEND_OPTIONS
                 };
                 let result = client.send(&request, options).map(|reply| reply.response);

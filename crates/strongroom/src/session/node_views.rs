@@ -114,10 +114,10 @@ pub(crate) fn describe_key(session: &Session, key: &ObjectInfo) -> Result<Json, 
         "key-reference": key.handle.reference(),
         "key-info": {
             "key-owners": copies.describe_users(|ownership| ownership.owner.as_slice()),
-            "shared-users": copies.describe_users(|ownership| &ownership.terms.share_with),
+            "shared-users": copies.describe_users(|ownership| &ownership.acl.share_with),
             "key-quorum-values": {
-                "manage-key-quorum-value": common_json(copies.ownerships().map(|copy| copy.terms.manage_quorum)),
-                "use-key-quorum-value": common_json(copies.ownerships().map(|copy| copy.terms.use_quorum)),
+                "manage-key-quorum-value": common_json(copies.ownerships().map(|copy| copy.acl.manage_quorum)),
+                "use-key-quorum-value": common_json(copies.ownerships().map(|copy| copy.acl.use_quorum)),
             },
             "cluster-coverage": cluster_coverage,
         },

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use strongroom_os::files::{self, IfExists, PRIVATE, PRIVATE_FOLDER};
+use strongroom_os::files::{self, IfExists, PRIVATE, PRIVATE_DIRECTORY};
 use strongroom_os::places;
 use zeroize::Zeroizing;
 
@@ -40,11 +40,11 @@ fn passes_password(word: &str, next_word: Option<&str>) -> bool {
 /// Returns the path of the history file, after creating it so that only its owner can read it. Returns `None`
 /// if the file can't be created.
 pub(super) fn file() -> Option<PathBuf> {
-    create_in(&places::state_folder()?).ok()
+    create_in(&places::state_directory()?).ok()
 }
 
 fn create_in(directory: &Path) -> io::Result<PathBuf> {
-    files::create_folders(directory, PRIVATE_FOLDER)?;
+    files::create_directories(directory, PRIVATE_DIRECTORY)?;
     let file = directory.join("history");
     files::create(&file, PRIVATE, IfExists::Append)?;
     Ok(file)

@@ -52,7 +52,7 @@ pub(crate) fn create_public_directories(path: &Path) -> io::Result<()> {
 
 /// Waits for an exclusive lock on a directory. The lock is held until the returned file is dropped.
 pub(crate) fn lock_directory(path: &Path) -> io::Result<fs::File> {
-    let directory = strongroom_os::files::open_folder(path)?;
+    let directory = strongroom_os::files::open_directory(path)?;
     strongroom_os::files::lock(&directory)?;
     Ok(directory)
 }

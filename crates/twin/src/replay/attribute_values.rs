@@ -6,7 +6,7 @@ use strongroom_model::{
     AttributeType as A, Attributes, Blob, KeyType, MECHANISMS, ObjectClass, ReturnCode, Value,
 };
 
-use crate::{Answer, Kind, Origin, Question, Refusal, Storage, Subject, Twin, Word, point};
+use crate::{Answer, Keyword, Kind, Origin, Question, Rejection, Storage, Subject, Twin, point};
 
 /// How this process created an object. The module has to remember this, because the cluster doesn't store it.
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ pub struct Provenance {
 #[derive(Debug)]
 pub struct Object {
     kind: Kind,
-    /// The object's values for [`Self::FACTS`].
+    /// The object's values for [`Self::SELECTORS`].
     selectors: Attributes,
     /// `None` if the object wasn't created by this process, as far as the module knows.
     provenance: Option<Provenance>,
@@ -33,14 +33,14 @@ pub enum Reading {
     /// The device returns this value.
     Value(Value),
     /// The device returns an error.
-    Refused(Refusal),
+    Rejected(Rejection),
 }
 
 impl Object {
     /// The attributes that determine which answers apply to an object.
-    pub const FACTS: [A; 6] = [A::CLASS, A::KEY_TYPE, A::TOKEN, A::LOCAL, A::SENSITIVE, A::EXTRACTABLE];
+    pub const SELECTORS: [A; 6] = [A::CLASS, A::KEY_TYPE, A::TOKEN, A::LOCAL, A::SENSITIVE, A::EXTRACTABLE];
 
-    /// Describes an object by its values for [`Self::FACTS`]. Returns `None` if its class is missing or
+    /// Describes an object by its values for [`Self::SELECTORS`]. Returns `None` if its class is missing or
     /// unknown.
     pub fn new(selectors: Attributes, provenance: Option<Provenance>) -> Option<Self> {
         let class = ObjectClass::from_ck(selectors.ulong(A::CLASS)?)?;
@@ -97,7 +97,7 @@ impl Twin {
         }
 
         match answer {
-            Answer::Refused(_) => self.reject_reading(subject, question, actual),
+            Answer::Rejected(_) => self.reject_reading(subject, question, actual),
             _ => self.device_value(object, attribute, answer, actual).map(Reading::Value),
         }
     }
@@ -120,7 +120,9 @@ impl Twin {
         question: Question,
         actual: Result<&Value, ReturnCode>,
     ) -> Option<Reading> {
-        self.refusal(subject, question).filter(|refusal| actual != Err(refusal.code)).map(Reading::Refused)
+        self.rejection(subject, question)
+            .filter(|rejection| actual != Err(rejection.code))
+            .map(Reading::Rejected)
     }
 
     /// Returns the value that corresponds to the device's `answer`, or `None` if the twin can't supply one.
@@ -139,8 +141,8 @@ impl Twin {
             (&Answer::Bool(value), _) if is_missing || self.overrides_history(object, attribute, value) => {
                 value.into()
             }
-            (Answer::Raw, Ok(Value::Bytes(actual))) => point::convert(actual, Word::RawPoint).into(),
-            (Answer::Der, Ok(Value::Bytes(actual))) => point::convert(actual, Word::DerPoint).into(),
+            (Answer::Raw, Ok(Value::Bytes(actual))) => point::convert(actual, Keyword::RawPoint).into(),
+            (Answer::Der, Ok(Value::Bytes(actual))) => point::convert(actual, Keyword::DerPoint).into(),
             // For an unrestricted key, this device lists every usable mechanism in `CKA_ALLOWED_MECHANISMS`.
             (Answer::Present, Ok(Value::Mechanisms(allowed))) if allowed.is_empty() => {
                 Value::Mechanisms(self.mechanisms_for(object.kind))
@@ -155,7 +157,7 @@ impl Twin {
         MECHANISMS
             .iter()
             .filter(|spec| kind.key_type.is_some_and(|key_type| spec.takes(key_type)))
-            .filter(|spec| self.refusal(Subject::Mechanisms, Question::Mechanism(spec.kind)).is_none())
+            .filter(|spec| self.rejection(Subject::Mechanisms, Question::Mechanism(spec.kind)).is_none())
             .map(|spec| spec.kind.0)
             .collect()
     }

@@ -6,7 +6,7 @@ use strongroom_model::function::{Scope, Stage};
 use strongroom_model::{Algorithm, Family, Function, MechanismSpec, MechanismType};
 
 use super::CALLER_MISTAKES;
-use crate::{Answer, Measure, Operation, Question, Subject, Twin, Word};
+use crate::{Answer, Keyword, Measure, Operation, Question, Subject, Twin};
 
 impl Twin {
     /// Returns the line number and a message for each rule that can't apply to its subject, sorted by line.
@@ -30,18 +30,20 @@ impl Twin {
     /// Returns why no call of `subject` can match `question`, or `None` if some call can.
     fn ineffective_reason(&self, subject: Subject, question: Question) -> Option<&'static str> {
         match (subject, question) {
-            (Subject::Function(_) | Subject::Use(..), Question::Word(word))
-                if CALLER_MISTAKES.contains(&word) =>
+            (Subject::Function(_) | Subject::Use(..), Question::Keyword(keyword))
+                if CALLER_MISTAKES.contains(&keyword) =>
             {
                 // A twin recognizes a mistake only by the code that the cluster returns for it. Probed files
                 // are exempt, because they record everything that the device did for comparisons.
-                let has_standard_code = self.standard.get(subject, word).and_then(Answer::code).is_some();
+                let has_standard_code = self.standard.get(subject, keyword).and_then(Answer::code).is_some();
                 if has_standard_code || self.device.is_probed() {
                     return None;
                 }
                 Some("a twin can't recognize that mistake there")
             }
-            (Subject::Function(function), Question::Word(word)) if !can_be_in_situation(function, word) => {
+            (Subject::Function(function), Question::Keyword(keyword))
+                if !can_be_in_situation(function, keyword) =>
+            {
                 Some("the function is never in that situation")
             }
             (Subject::Use(operation, mechanism), _) => {
@@ -52,12 +54,12 @@ impl Twin {
     }
 }
 
-fn can_be_in_situation(function: Function, situation: Word) -> bool {
+fn can_be_in_situation(function: Function, situation: Keyword) -> bool {
     let has_session = function.scope() == Scope::Session;
     match situation {
-        Word::Callback => function == Function::C_OpenSession,
-        Word::ReadOnly => has_session || function == Function::C_OpenSession,
-        Word::DuringSearch | Word::DuringDigest => has_session,
+        Keyword::Callback => function == Function::C_OpenSession,
+        Keyword::ReadOnly => has_session || function == Function::C_OpenSession,
+        Keyword::DuringSearch | Keyword::DuringDigest => has_session,
         _ => true,
     }
 }
@@ -66,8 +68,10 @@ fn can_be_in_situation(function: Function, situation: Word) -> bool {
 fn unmet_requirement(operation: Operation, spec: &MechanismSpec, question: Question) -> Option<&'static str> {
     let (is_met, reason) = match question {
         Question::PLAIN => return None,
-        Question::Word(Word::MultiPart) => (has_stage(operation, Stage::Update), "it takes no data in parts"),
-        Question::Word(Word::MaxData | Word::TooLong) | Question::Number(Measure::Length, _) => {
+        Question::Keyword(Keyword::MultiPart) => {
+            (has_stage(operation, Stage::Update), "it takes no data in parts")
+        }
+        Question::Keyword(Keyword::MaxData | Keyword::TooLong) | Question::Number(Measure::Length, _) => {
             (has_stage(operation, Stage::Single), "it takes no data")
         }
         Question::Key(_) | Question::Number(Measure::KeyLength, _) => {
@@ -76,7 +80,7 @@ fn unmet_requirement(operation: Operation, spec: &MechanismSpec, question: Quest
         Question::Target(_) => {
             (matches!(operation, Operation::Wrap | Operation::Unwrap), "only wrap and unwrap have a target")
         }
-        Question::Word(Word::GeneratesIv) => (
+        Question::Keyword(Keyword::GeneratesIv) => (
             spec.kind == MechanismType::AES_GCM && matches!(operation, Operation::Encrypt | Operation::Wrap),
             "a twin generates IVs only when AES_GCM encrypts or wraps",
         ),
@@ -95,24 +99,24 @@ fn has_stage(operation: Operation, stage: Stage) -> bool {
 /// [`Twin::check_parameters`] can match the question.
 fn has_parameter(spec: &MechanismSpec, question: Question) -> bool {
     use Algorithm::{AesCtr, AesGcm, AesGmac, Ecdh, Eddsa, RsaAesKeyWrap, RsaOaep, RsaPss};
-    use Word::*;
+    use Keyword::*;
 
     let algorithm = spec.algorithm;
     let is_gcm = matches!(algorithm, AesGcm | AesGmac);
     match question {
         Question::Hash(_) => matches!(algorithm, RsaPss | RsaOaep | RsaAesKeyWrap | Ecdh),
-        Question::Word(OtherMgf) => matches!(algorithm, RsaPss | RsaOaep | RsaAesKeyWrap),
-        Question::Word(Label) => matches!(algorithm, RsaOaep | RsaAesKeyWrap),
-        Question::Word(NoSource) => algorithm == RsaOaep,
-        Question::Word(NoSalt | ShortSalt | LongSalt) => algorithm == RsaPss,
-        Question::Word(Aad | ZeroIv) | Question::Number(Measure::Iv | Measure::Tag, _) => is_gcm,
-        Question::Word(OwnIv) => is_gcm || algorithm.iv_len().is_some(),
+        Question::Keyword(OtherMgf) => matches!(algorithm, RsaPss | RsaOaep | RsaAesKeyWrap),
+        Question::Keyword(Label) => matches!(algorithm, RsaOaep | RsaAesKeyWrap),
+        Question::Keyword(NoSource) => algorithm == RsaOaep,
+        Question::Keyword(NoSalt | ShortSalt | LongSalt) => algorithm == RsaPss,
+        Question::Keyword(Aad | ZeroIv) | Question::Number(Measure::Iv | Measure::Tag, _) => is_gcm,
+        Question::Keyword(OwnIv) => is_gcm || algorithm.iv_len().is_some(),
         Question::Number(Measure::Counter, _) => algorithm == AesCtr,
-        Question::Word(Parameters | Prehash) => algorithm == Eddsa,
-        Question::Word(Context) => {
+        Question::Keyword(Parameters | Prehash) => algorithm == Eddsa,
+        Question::Keyword(Context) => {
             algorithm == Eddsa || matches!(algorithm.family(), Family::MlDsa | Family::SlhDsa)
         }
-        Question::Word(NoKdf | DerPoint) => algorithm == Ecdh,
+        Question::Keyword(NoKdf | DerPoint) => algorithm == Ecdh,
         _ => false,
     }
 }

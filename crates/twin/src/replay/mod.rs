@@ -19,20 +19,20 @@ pub use self::attribute_values::{Object, Provenance, Reading};
 use self::standard::Standard;
 pub use self::templates::Change;
 use crate::answers::Entry;
-use crate::{Answer, Answers, FileError, Question, Subject, Word};
+use crate::{Answer, Answers, FileError, Keyword, Question, Subject};
 
 /// The caller's mistakes that the module or a node detects even without a twin. A twin only replaces the
 /// return code for them.
-const CALLER_MISTAKES: [Word; 9] = [
-    Word::NotSerial,
-    Word::Idle,
-    Word::Twice,
-    Word::NoObject,
-    Word::Prohibited,
-    Word::NoUsage,
-    Word::Damaged,
-    Word::TooShort,
-    Word::Unextractable,
+const CALLER_MISTAKES: [Keyword; 9] = [
+    Keyword::NotSerial,
+    Keyword::Idle,
+    Keyword::Twice,
+    Keyword::NoObject,
+    Keyword::Prohibited,
+    Keyword::NoUsage,
+    Keyword::Damaged,
+    Keyword::TooShort,
+    Keyword::Unextractable,
 ];
 
 /// An imitation of a device, as far as the device's answers describe it.
@@ -47,7 +47,7 @@ pub struct Twin {
 
 /// A rule of the twin file that makes a call fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct Rejection {
     /// The table that contains the rule.
     pub subject: Subject,
     /// The question that the call matches.
@@ -84,19 +84,23 @@ impl Twin {
     }
 
     /// Returns the rejection that applies to a question, or `None` if the device doesn't reject it.
-    pub fn refusal(&self, subject: Subject, question: impl Into<Question>) -> Option<Refusal> {
+    pub fn rejection(&self, subject: Subject, question: impl Into<Question>) -> Option<Rejection> {
         let question = question.into();
         let (subject, entry) = self.device.lookup(subject, question)?;
-        Some(Refusal { question, ..Refusal::new(subject, entry)? })
+        Some(Rejection { question, ..Rejection::new(subject, entry)? })
     }
 
     /// Returns the rejections that apply to a call of `function`. `is_in_situation` reports whether the call
-    /// is in a situation such as [`Word::LoggedOut`].
-    pub fn check_function(&self, function: Function, is_in_situation: impl Fn(Word) -> bool) -> Vec<Refusal> {
-        self.refusals(Subject::Function(function))
-            .filter(|refusal| match refusal.question {
+    /// is in a situation such as [`Keyword::LoggedOut`].
+    pub fn check_function(
+        &self,
+        function: Function,
+        is_in_situation: impl Fn(Keyword) -> bool,
+    ) -> Vec<Rejection> {
+        self.rejections(Subject::Function(function))
+            .filter(|rejection| match rejection.question {
                 Question::PLAIN => true,
-                Question::Word(situation) => is_in_situation(situation),
+                Question::Keyword(situation) => is_in_situation(situation),
                 _ => false,
             })
             .collect()
@@ -104,11 +108,11 @@ impl Twin {
 
     /// Translates an error code of the cluster to the device's code for the same mistake. Returns `None` if
     /// `code` doesn't indicate a known mistake, or if the device has no different code for it.
-    pub fn recode(&self, subject: Subject, code: ReturnCode) -> Option<Refusal> {
+    pub fn recode(&self, subject: Subject, code: ReturnCode) -> Option<Rejection> {
         let mistake = CALLER_MISTAKES
             .into_iter()
             .find(|mistake| self.standard.get(subject, *mistake).and_then(Answer::code) == Some(code))?;
-        self.refusal(subject, mistake).filter(|refusal| refusal.code != code)
+        self.rejection(subject, mistake).filter(|rejection| rejection.code != code)
     }
 
     /// Returns whether the device accepts a question, or the more general question that covers it.
@@ -117,12 +121,12 @@ impl Twin {
     }
 
     /// Returns all rejections in a subject's table.
-    fn refusals(&self, subject: Subject) -> impl Iterator<Item = Refusal> {
-        self.device.table(subject).iter().filter_map(move |entry| Refusal::new(subject, entry))
+    fn rejections(&self, subject: Subject) -> impl Iterator<Item = Rejection> {
+        self.device.table(subject).iter().filter_map(move |entry| Rejection::new(subject, entry))
     }
 }
 
-impl Refusal {
+impl Rejection {
     /// Converts an entry of a subject's table. Returns `None` if its answer isn't an error code.
     fn new(subject: Subject, entry: &Entry) -> Option<Self> {
         Some(Self {
@@ -135,7 +139,7 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {} is {}", self.subject, self.question, self.code)
     }

@@ -7,12 +7,12 @@ use strongroom_model::{
 };
 
 use crate::{
-    Answer, Kind, Measure, Operation, Origin, Question, Refusal, Storage, Subject, Twin, Word, point,
+    Answer, Keyword, Kind, Measure, Operation, Origin, Question, Rejection, Storage, Subject, Twin, point,
 };
 
 impl Twin {
     /// Checks that the device supports a mechanism for an operation.
-    pub fn check_mechanism(&self, operation: Operation, mechanism: MechanismType) -> Option<Refusal> {
+    pub fn check_mechanism(&self, operation: Operation, mechanism: MechanismType) -> Option<Rejection> {
         let question = Question::Mechanism(mechanism);
         let list_entry = self.device.lookup(Subject::Mechanisms, question).map(|(_, entry)| entry);
         let is_rejected_by_name =
@@ -21,7 +21,7 @@ impl Twin {
         // The result of actually using a mechanism takes precedence over the device's list of mechanisms.
         let subject = self.mechanism_subject(operation, mechanism);
         if !is_rejected_by_name && let Some(entry) = self.device.entry(subject, Question::PLAIN) {
-            return Refusal::new(subject, entry);
+            return Rejection::new(subject, entry);
         }
 
         let list_entry = list_entry?;
@@ -29,7 +29,13 @@ impl Twin {
             Answer::Mechanism(info) if info.flags & operation.flag() == 0 => ReturnCode::MECHANISM_INVALID,
             answer => answer.code()?,
         };
-        Some(Refusal { subject: Subject::Mechanisms, question, code, is_later: false, line: list_entry.line })
+        Some(Rejection {
+            subject: Subject::Mechanisms,
+            question,
+            code,
+            is_later: false,
+            line: list_entry.line,
+        })
     }
 
     /// Returns the subject that records whether a mechanism works. The probe tries key generators as part of
@@ -50,12 +56,12 @@ impl Twin {
         &self,
         operation: Operation,
         mechanism: &Mechanism,
-    ) -> impl Iterator<Item = Refusal> {
+    ) -> impl Iterator<Item = Rejection> {
         let subject = Subject::Use(operation, mechanism.kind);
         parameter_questions(mechanism)
             .into_iter()
             .flatten()
-            .filter_map(move |question| self.refusal(subject, question))
+            .filter_map(move |question| self.rejection(subject, question))
     }
 
     /// Checks the type and length of an operation's key. `get_key` is called only if the device rejects some
@@ -64,9 +70,9 @@ impl Twin {
         &self,
         subject: Subject,
         get_key: impl FnOnce() -> Option<ObjectInfo>,
-    ) -> Option<Refusal> {
-        let rejects_some_keys = self.refusals(subject).any(|refusal| {
-            matches!(refusal.question, Question::Key(_) | Question::Number(Measure::KeyLength, _))
+    ) -> Option<Rejection> {
+        let rejects_some_keys = self.rejections(subject).any(|rejection| {
+            matches!(rejection.question, Question::Key(_) | Question::Number(Measure::KeyLength, _))
         });
         if !rejects_some_keys {
             return None;
@@ -78,27 +84,27 @@ impl Twin {
         let kind = Kind::new(key.class, key.key_type);
         let has_answer_for_type = self.device.get(subject, Question::Key(kind)).is_some();
         if has_answer_for_type && kind.key_type != Some(KeyType::GenericSecret) {
-            return self.refusal(subject, Question::Key(kind));
+            return self.rejection(subject, Question::Key(kind));
         }
 
-        self.refusal(subject, Question::Number(Measure::KeyLength, key.size.into()))
+        self.rejection(subject, Question::Number(Measure::KeyLength, key.size.into()))
     }
 
     /// Checks the length of the data in a single-part operation.
-    pub fn check_length(&self, subject: Subject, length: u64) -> Option<Refusal> {
-        if let Some(refusal) = self.refusal(subject, Question::Number(Measure::Length, length)) {
-            return Some(refusal);
+    pub fn check_length(&self, subject: Subject, length: u64) -> Option<Rejection> {
+        if let Some(rejection) = self.rejection(subject, Question::Number(Measure::Length, length)) {
+            return Some(rejection);
         }
 
-        let limit = self.device.entry(subject, Word::MaxData.into())?;
+        let limit = self.device.entry(subject, Keyword::MaxData.into())?;
         let Answer::Number(max_length) = limit.answer else { return None };
         if length <= max_length {
             return None;
         }
 
-        let too_long = self.refusal(subject, Word::TooLong);
-        let code = too_long.map_or(ReturnCode::DATA_LEN_RANGE, |refusal| refusal.code);
-        Some(Refusal { subject, question: Word::TooLong.into(), code, is_later: true, line: limit.line })
+        let too_long = self.rejection(subject, Keyword::TooLong);
+        let code = too_long.map_or(ReturnCode::DATA_LEN_RANGE, |rejection| rejection.code);
+        Some(Rejection { subject, question: Keyword::TooLong.into(), code, is_later: true, line: limit.line })
     }
 }
 
@@ -108,63 +114,65 @@ fn parameter_questions(mechanism: &Mechanism) -> [Option<Question>; 4] {
     match &mechanism.params {
         Params::Pss { hash, mgf, salt } => [
             Some(Question::Hash(*hash)),
-            question_if(hash != mgf, Word::OtherMgf),
+            question_if(hash != mgf, Keyword::OtherMgf),
             salt_question(*salt, *hash),
             None,
         ],
         Params::Oaep { hash, mgf, label } | Params::RsaAesWrap { hash, mgf, label, .. } => [
             Some(Question::Hash(*hash)),
-            question_if(hash != mgf, Word::OtherMgf),
-            question_if(!label.is_empty(), Word::Label),
+            question_if(hash != mgf, Keyword::OtherMgf),
+            question_if(!label.is_empty(), Keyword::Label),
             None,
         ],
         Params::Gcm { iv, aad, tag_bits } => {
-            let iv_content = if iv.iter().all(|byte| *byte == 0) { Word::ZeroIv } else { Word::OwnIv };
+            let iv_content = if iv.iter().all(|byte| *byte == 0) { Keyword::ZeroIv } else { Keyword::OwnIv };
             [
                 Some(iv_content.into()),
                 Some(Question::Number(Measure::Iv, iv.len() as u64)),
                 Some(Question::Number(Measure::Tag, (*tag_bits).into())),
-                question_if(!aad.is_empty(), Word::Aad),
+                question_if(!aad.is_empty(), Keyword::Aad),
             ]
         }
         Params::Ecdh { kdf, public, .. } => {
             [kdf_question(*kdf), Some(point::form(public).into()), None, None]
         }
         Params::Eddsa { prehash, context } => [
-            question_if(*prehash, Word::Prehash),
-            question_if(!context.is_empty(), Word::Context),
-            question_if(!prehash && context.is_empty(), Word::Parameters),
+            question_if(*prehash, Keyword::Prehash),
+            question_if(!context.is_empty(), Keyword::Context),
+            question_if(!prehash && context.is_empty(), Keyword::Parameters),
             None,
         ],
-        Params::Context(params) => [question_if(!params.context.is_empty(), Word::Context), None, None, None],
+        Params::Context(params) => {
+            [question_if(!params.context.is_empty(), Keyword::Context), None, None, None]
+        }
         Params::Ctr { bits, .. } => {
             [Some(Question::Number(Measure::Counter, (*bits).into())), None, None, None]
         }
-        Params::Iv(_) => [Some(Word::OwnIv.into()), None, None, None],
+        Params::Iv(_) => [Some(Keyword::OwnIv.into()), None, None, None],
         _ => [None; 4],
     }
 }
 
-fn question_if(condition: bool, word: Word) -> Option<Question> {
-    condition.then_some(word.into())
+fn question_if(condition: bool, keyword: Keyword) -> Option<Question> {
+    condition.then_some(keyword.into())
 }
 
 /// Returns the question about a PSS salt, or `None` if the salt has the default length, which is the hash's.
 fn salt_question(salt_len: u32, hash: Hash) -> Option<Question> {
     if salt_len == 0 {
-        return Some(Word::NoSalt.into());
+        return Some(Keyword::NoSalt.into());
     }
 
     match (salt_len as usize).cmp(&hash.len()) {
-        Ordering::Less => Some(Word::ShortSalt.into()),
+        Ordering::Less => Some(Keyword::ShortSalt.into()),
         Ordering::Equal => None,
-        Ordering::Greater => Some(Word::LongSalt.into()),
+        Ordering::Greater => Some(Keyword::LongSalt.into()),
     }
 }
 
 fn kdf_question(kdf: Option<AgreementKdf>) -> Option<Question> {
     match kdf {
-        None => Some(Word::NoKdf.into()),
+        None => Some(Keyword::NoKdf.into()),
         Some(AgreementKdf::X963(hash) | AgreementKdf::Sp800(hash)) => Some(Question::Hash(hash)),
         Some(AgreementKdf::X942Asn1) => None,
     }

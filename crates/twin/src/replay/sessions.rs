@@ -3,8 +3,8 @@
 use strongroom_model::ReturnCode;
 use strongroom_model::ck::CK_EFFECTIVELY_INFINITE;
 
-use super::{Refusal, Twin};
-use crate::{Answer, Subject, Word};
+use super::{Rejection, Twin};
+use crate::{Answer, Keyword, Subject};
 
 impl Twin {
     /// Checks whether the device allows one more session. `read_only` and `read_write` are the numbers of
@@ -14,18 +14,18 @@ impl Twin {
         is_read_write: bool,
         read_only: usize,
         read_write: usize,
-    ) -> Option<Refusal> {
-        if let Some(refusal) = self.check_session_limit(Word::MaxSessions, read_only + read_write) {
-            return Some(refusal);
+    ) -> Option<Rejection> {
+        if let Some(rejection) = self.check_session_limit(Keyword::MaxSessions, read_only + read_write) {
+            return Some(rejection);
         }
 
         if !is_read_write {
             return None;
         }
-        self.check_session_limit(Word::MaxRwSessions, read_write)
+        self.check_session_limit(Keyword::MaxRwSessions, read_write)
     }
 
-    fn check_session_limit(&self, limit: Word, open_sessions: usize) -> Option<Refusal> {
+    fn check_session_limit(&self, limit: Keyword, open_sessions: usize) -> Option<Rejection> {
         let entry = self.device.entry(Subject::Token, limit.into())?;
         let Answer::Number(max_sessions) = entry.answer else { return None };
 
@@ -34,7 +34,7 @@ impl Twin {
             return None;
         }
 
-        Some(Refusal {
+        Some(Rejection {
             subject: Subject::Token,
             question: entry.question,
             code: ReturnCode::SESSION_COUNT,
@@ -60,7 +60,7 @@ mod tests {
         let file = answers("'number 4' = ['max-sessions']\n'number 2' = ['max-rw-sessions']");
         let twin = Twin::new(file, false).unwrap();
         let line = |is_read_write, read_only, read_write| {
-            twin.check_new_session(is_read_write, read_only, read_write).map(|refusal| refusal.line)
+            twin.check_new_session(is_read_write, read_only, read_write).map(|rejection| rejection.line)
         };
 
         assert_eq!([line(true, 2, 1), line(false, 1, 2)], [None, None]);
@@ -84,6 +84,6 @@ mod tests {
         let comparison = compare(&card, &Answers::of_profile(Profile::Standard));
 
         let questions: Vec<_> = comparison.differences.iter().map(|difference| difference.question).collect();
-        assert_eq!(questions, [Word::MaxRwSessions.into(), Word::Removable.into()]);
+        assert_eq!(questions, [Keyword::MaxRwSessions.into(), Keyword::Removable.into()]);
     }
 }

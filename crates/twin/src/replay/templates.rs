@@ -5,7 +5,8 @@ use strongroom_model::{
 };
 
 use crate::{
-    Answer, Curve, Kind, Measure, Origin, Question, Refusal, Setting, Storage, Subject, Twin, Word, point,
+    Answer, Curve, Keyword, Kind, Measure, Origin, Question, Rejection, Setting, Storage, Subject, Twin,
+    point,
 };
 
 /// The constructor of the subject for a change to an existing object: [`Subject::Set`] or [`Subject::Copy`].
@@ -14,39 +15,39 @@ pub type Change = fn(Kind) -> Subject;
 impl Twin {
     /// Returns the rejections that apply to the templates of a call that creates objects.
     ///
-    /// `applies` decides the questions that the templates alone can't: [`Word::LoggedOut`],
-    /// [`Word::ReadOnly`] and [`Question::Same`]. Its first argument is the index of the template.
+    /// `applies` decides the questions that the templates alone can't: [`Keyword::LoggedOut`],
+    /// [`Keyword::ReadOnly`] and [`Question::Same`]. Its first argument is the index of the template.
     pub fn check_creation(
         &self,
         origin: Origin,
         templates: &[(Kind, &mut Attributes)],
         applies: impl Fn(usize, Question) -> bool,
-    ) -> Vec<Refusal> {
-        let mut refusals = Vec::new();
+    ) -> Vec<Rejection> {
+        let mut rejections = Vec::new();
 
         for (index, (kind, template)) in templates.iter().enumerate() {
-            for refusal in self.template_refusals(Storage::from_attributes(template), origin, *kind) {
-                let is_match = self.matches_template(refusal, origin, template);
-                if is_match.unwrap_or_else(|| applies(index, refusal.question)) {
-                    refusals.push(refusal);
+            for rejection in self.template_rejections(Storage::from_attributes(template), origin, *kind) {
+                let is_match = self.matches_template(rejection, origin, template);
+                if is_match.unwrap_or_else(|| applies(index, rejection.question)) {
+                    rejections.push(rejection);
                 }
             }
 
             let subject = Subject::Size(origin, *kind);
             let questions = self.size_questions(subject, *kind, template);
-            refusals.extend(questions.filter_map(|question| self.refusal(subject, question)));
+            rejections.extend(questions.filter_map(|question| self.rejection(subject, question)));
         }
 
         // A combination in the table of a private key can also involve the public key's template before it.
         for (index, &(kind, _)) in templates.iter().enumerate() {
-            for refusal in self.refusals(Subject::Together(origin, kind)) {
-                if self.has_combination(refusal.question, origin, kind, &templates[..=index]) {
-                    refusals.push(refusal);
+            for rejection in self.rejections(Subject::Together(origin, kind)) {
+                if self.has_combination(rejection.question, origin, kind, &templates[..=index]) {
+                    rejections.push(rejection);
                 }
             }
         }
 
-        refusals
+        rejections
     }
 
     /// Adapts the template of a new object. Removes the attributes that the device ignores or that only the
@@ -75,10 +76,10 @@ impl Twin {
 
     /// Returns the rejections that apply to the template of a change or a copy, and removes the attributes
     /// that the device ignores.
-    pub fn adapt_change(&self, change: Change, kind: Kind, template: &mut Attributes) -> Vec<Refusal> {
+    pub fn adapt_change(&self, change: Change, kind: Kind, template: &mut Attributes) -> Vec<Rejection> {
         let subject = self.change_subject(change, kind);
         let is_for_other_key_type = subject != change(kind);
-        let mut refusals = Vec::from_iter(self.refusal(subject, Word::Plain));
+        let mut rejections = Vec::from_iter(self.rejection(subject, Keyword::Plain));
 
         remove_if(template, |attribute, question| {
             // The answers about the usages of one key type say nothing about those of another type.
@@ -86,11 +87,11 @@ impl Twin {
                 return false;
             }
 
-            refusals.extend(self.refusal(subject, question));
+            rejections.extend(self.rejection(subject, question));
             self.device.get(subject, question) == Some(&Answer::Ignored) && !self.must_keep(question)
         });
 
-        refusals
+        rejections
     }
 
     /// Returns the subject whose table applies to changing or copying objects of `kind`.
@@ -112,37 +113,39 @@ impl Twin {
 
     /// Returns the rejections that are in effect for the template of a new object. For token objects, an
     /// entry in their own table overrides the entry in the table for all objects.
-    fn template_refusals(
+    fn template_rejections(
         &self,
         storage: Storage,
         origin: Origin,
         kind: Kind,
-    ) -> impl Iterator<Item = Refusal> {
+    ) -> impl Iterator<Item = Rejection> {
         let subject = Subject::Template(storage, origin, kind);
         [Storage::Any, Storage::Token]
             .into_iter()
-            .flat_map(move |storage| self.refusals(Subject::Template(storage, origin, kind)))
-            .filter(move |refusal| self.refusal(subject, refusal.question) == Some(*refusal))
+            .flat_map(move |storage| self.rejections(Subject::Template(storage, origin, kind)))
+            .filter(move |rejection| self.rejection(subject, rejection.question) == Some(*rejection))
     }
 
     /// Returns whether a template matches the question of a rejection, or `None` if that depends on more than
     /// the template.
-    fn matches_template(&self, refusal: Refusal, origin: Origin, template: &Attributes) -> Option<bool> {
-        let is_match = match refusal.question {
+    fn matches_template(&self, rejection: Rejection, origin: Origin, template: &Attributes) -> Option<bool> {
+        let is_match = match rejection.question {
             // The probe tries only the default generator, and the device may have another for such keys.
             // `check_mechanism` rejects the calls that do use the default generator.
             Question::PLAIN
-                if origin == Origin::Generate && refusal.code == ReturnCode::MECHANISM_INVALID =>
+                if origin == Origin::Generate && rejection.code == ReturnCode::MECHANISM_INVALID =>
             {
                 !self.device.is_probed()
             }
             // A device that rejects generic secrets may still accept them with the key type of an HMAC.
-            Question::PLAIN => !(is_hmac(template) && self.device.accepts(refusal.subject, Word::HmacType)),
-            Question::Word(Word::HmacType) => is_hmac(template),
+            Question::PLAIN => {
+                !(is_hmac(template) && self.device.accepts(rejection.subject, Keyword::HmacType))
+            }
+            Question::Keyword(Keyword::HmacType) => is_hmac(template),
             Question::Without(attribute) => !template.contains(attribute),
             Question::Flag(attribute, value) => template.bool(attribute) == Some(value),
             Question::Attribute(attribute) => template.contains(attribute),
-            Question::Word(form @ (Word::DerPoint | Word::RawPoint)) => {
+            Question::Keyword(form @ (Keyword::DerPoint | Keyword::RawPoint)) => {
                 template.bytes(A::EC_POINT).map(point::form) == Some(form)
             }
             _ => return None,
@@ -175,7 +178,7 @@ impl Twin {
 
         match (device_answer, standard_answer) {
             // The cluster would reject a call that succeeds on the device.
-            (Some(Answer::Ok | Answer::Ignored), Some(Answer::Refused(_))) => {
+            (Some(Answer::Ok | Answer::Ignored), Some(Answer::Rejected(_))) => {
                 // A restriction is moot if the object doesn't have the attribute at all, as with `SIGN=false`
                 // on a public key, or `SENSITIVE=true` on a certificate.
                 let may_be_moot = !object.kind.has_secret() || matches!(question, Question::Flag(_, false));
@@ -199,7 +202,7 @@ impl Twin {
             return;
         }
 
-        let accepted_form = [given_form, Word::DerPoint, Word::RawPoint]
+        let accepted_form = [given_form, Keyword::DerPoint, Keyword::RawPoint]
             .into_iter()
             .find(|form| self.standard.accepts(object.template_subject, *form));
         if let Some(form) = accepted_form {

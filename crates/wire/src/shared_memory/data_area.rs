@@ -62,7 +62,7 @@ impl SharedMemoryChannel {
     }
 
     /// Returns the maximum length of the payload that [`Self::write_with_data`] currently accepts.
-    pub fn data_room(&self) -> usize {
+    pub fn max_payload_len(&self) -> usize {
         // The node may use the area only to reply to a request that used it.
         if self.is_node() {
             return if self.data_area.awaiting_reply > 0 { self.data_area.allowed } else { 0 };
@@ -73,7 +73,7 @@ impl SharedMemoryChannel {
     }
 
     /// Sends a frame, and passes the payload for the frame's final empty blob through the data area. The
-    /// payload must not be longer than [`Self::data_room`].
+    /// payload must not be longer than [`Self::max_payload_len`].
     ///
     /// # Errors
     ///

@@ -126,7 +126,7 @@ impl SharedMemoryChannel {
             }
 
             sleep_on(freed, freed_count, FUTEX_TIMEOUT);
-            if socket().is_none_or(Stream::is_over) {
+            if socket().is_none_or(Stream::is_closed_or_readable) {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }
             if self.write_timeout.is_some_and(|timeout| started.elapsed() >= timeout) {

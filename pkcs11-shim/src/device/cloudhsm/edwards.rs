@@ -4,7 +4,7 @@
 //! point.
 
 use strongroom_model::{AttributeType as A, Attributes, KeyType, Quirk, Result, ReturnCode, Value};
-use strongroom_twin::{Word, point};
+use strongroom_twin::{Keyword, point};
 use strongroom_wire::AttributeResult;
 
 /// The DER encoding of the Ed25519 OID (RFC 8410, section 3).
@@ -28,7 +28,7 @@ pub(crate) fn present<'a>(
                 *key_type = KeyType::Ec.to_ck();
             }
             (A::EC_POINT, AttributeResult::Value(Value::Bytes(stored))) if is_edwards() => {
-                let raw = point::convert(stored, Word::RawPoint);
+                let raw = point::convert(stored, Keyword::RawPoint);
                 if raw.len() == POINT_LEN {
                     *stored = [SPKI_PREFIX, &raw].concat().into();
                 }

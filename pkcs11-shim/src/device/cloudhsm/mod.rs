@@ -227,7 +227,7 @@ impl CloudHsm {
             wire::Operation { key, mechanism: Mechanism::plain(mechanism.kind()), data: Blob::new() };
         let options =
             SendOptions { route: Route::Of(key), session: session.handle(), ..SendOptions::default() };
-        match session.client().rehearse(&Request::Open { kind, operation }, options) {
+        match session.client().dry_run(&Request::Open { kind, operation }, options) {
             Err(error) if error.code == ReturnCode::FUNCTION_FAILED => Err(error),
             _ => Ok(()),
         }

@@ -1,6 +1,6 @@
 //! The checks of `strongroom softhsm on --strict` that a twin's file can't express. They follow SoftHSM 2.6.
 
-use strongroom_client::{Patience, Route};
+use strongroom_client::{ReconnectPolicy, Route};
 use strongroom_model::function::Stage;
 use strongroom_model::{
     Algorithm, AttributeType as A, Attributes, Error, Function, Handle, KeyType, Mechanism, MechanismType,
@@ -158,7 +158,7 @@ fn check_change(session: &Session, handle: Handle, template: &Attributes, is_cop
 fn fetch_protection(session: &Session, handle: Handle) -> Result<Protection> {
     let request = Request::GetAttributes { handle, types: vec![A::SENSITIVE, A::EXTRACTABLE] };
     let results =
-        send_internal(session, &request, Route::Of(handle), Patience::Reconnect)?.into_attributes()?;
+        send_internal(session, &request, Route::Of(handle), ReconnectPolicy::Reconnect)?.into_attributes()?;
 
     Ok(Protection {
         is_sensitive: results.first() == Some(&AttributeResult::Value(Value::Bool(true))),

@@ -3,7 +3,7 @@
 use cryptoki_sys::CKF_RW_SESSION;
 use strongroom_model::function::Stage;
 use strongroom_model::{Function, Mechanism, MechanismType, ObjectInfo, Result};
-use strongroom_twin::{Operation, Question, Refusal, Subject, Word};
+use strongroom_twin::{Keyword, Operation, Question, Rejection, Subject};
 
 use super::TwinDevice;
 use crate::abi::params::message::{Generator, MessageParams};
@@ -15,7 +15,7 @@ use crate::sync::lock;
 
 /// The rejections that a device reports only at the call after an `Init` function, each with that `Init`
 /// function.
-pub(crate) type DeferredRejections = Vec<(Function, Refusal)>;
+pub(crate) type DeferredRejections = Vec<(Function, Rejection)>;
 
 /// A call from the application that a twin is checking.
 pub(super) struct CheckedCall<'a> {
@@ -89,17 +89,18 @@ impl CheckedCall<'_> {
     }
 
     /// Returns the twin's rejections of the mechanism, its parameters and the key.
-    fn check_start(&self, operation: Operation, mechanism: RawMechanism<'_>) -> Vec<Refusal> {
+    fn check_start(&self, operation: Operation, mechanism: RawMechanism<'_>) -> Vec<Rejection> {
         let twin = &self.device.twin;
         let mut rejections = Vec::from_iter(twin.check_mechanism(operation, mechanism.kind()));
         rejections.extend(self.check_parameters(operation, mechanism));
         rejections.extend(twin.check_key(Subject::Use(operation, mechanism.kind()), || self.key_info()));
 
         let is_init = self.call.function().stage() == Stage::Init;
-        if is_init && operation.uses_key() && self.is_in(Word::DuringSearch) {
+        if is_init && operation.uses_key() && self.is_in(Keyword::DuringSearch) {
             // The probe tests this case only with a digest, which needs no key. The answer holds for all
             // operations.
-            rejections.extend(twin.refusal(Subject::Function(Function::C_DigestInit), Word::DuringSearch));
+            rejections
+                .extend(twin.rejection(Subject::Function(Function::C_DigestInit), Keyword::DuringSearch));
         }
         rejections
     }
@@ -126,13 +127,13 @@ impl CheckedCall<'_> {
     }
 
     /// Returns the twin's rejections of the data that the call passes to an active operation.
-    fn check_data(&self, operation: Operation, kind: MechanismType) -> Vec<Refusal> {
+    fn check_data(&self, operation: Operation, kind: MechanismType) -> Vec<Rejection> {
         let twin = &self.device.twin;
         let subject = Subject::Use(operation, kind);
 
         let mut rejections = Vec::new();
         if self.call.function().stage() == Stage::Update {
-            rejections.extend(twin.refusal(subject, Word::MultiPart));
+            rejections.extend(twin.rejection(subject, Keyword::MultiPart));
         } else if let Some(message) = self.call.message_params(kind) {
             rejections = self.check_message(operation, kind, message, self.call.has_aad());
         }
@@ -145,7 +146,7 @@ impl CheckedCall<'_> {
 
     /// Returns the twin's rejections of a mechanism's parameters. Parameters that can't be parsed yield none,
     /// because the function's body reports them.
-    fn check_parameters(&self, operation: Operation, mechanism: RawMechanism<'_>) -> Vec<Refusal> {
+    fn check_parameters(&self, operation: Operation, mechanism: RawMechanism<'_>) -> Vec<Rejection> {
         if !mechanism.has_parameter() {
             return Vec::new();
         }
@@ -164,7 +165,7 @@ impl CheckedCall<'_> {
             rejections.extend(twin.check_parameters(operation, &parsed.mechanism));
         }
         if mechanism.oaep().is_some_and(|oaep| oaep.source == 0) {
-            rejections.extend(twin.refusal(Subject::Use(operation, kind), Word::NoSource));
+            rejections.extend(twin.rejection(Subject::Use(operation, kind), Keyword::NoSource));
         }
         rejections
     }
@@ -177,7 +178,7 @@ impl CheckedCall<'_> {
         kind: MechanismType,
         message: MessageParams,
         has_aad: bool,
-    ) -> Vec<Refusal> {
+    ) -> Vec<Rejection> {
         // The twin only needs to know whether there is associated data, not its content.
         let placeholder_aad: &[u8] = if has_aad { b"any" } else { b"" };
         let params = message.to_params(message.nonce().unwrap_or_default(), placeholder_aad, 0);
@@ -190,7 +191,7 @@ impl CheckedCall<'_> {
             && matches!(operation, Operation::Encrypt | Operation::Wrap);
         if is_iv_generated {
             rejections.retain(|rejection| {
-                !matches!(rejection.question, Question::Word(Word::OwnIv | Word::ZeroIv))
+                !matches!(rejection.question, Question::Keyword(Keyword::OwnIv | Keyword::ZeroIv))
             });
         }
         rejections
@@ -198,7 +199,7 @@ impl CheckedCall<'_> {
 
     /// Like [`TwinDevice::enforce`], but a rejection also terminates the operation that the call continues,
     /// as any error does.
-    fn enforce(&self, rejections: Vec<Refusal>) -> Result<()> {
+    fn enforce(&self, rejections: Vec<Rejection>) -> Result<()> {
         let result = self.device.enforce(rejections);
         if result.is_err()
             && let Some(session) = self.target.session
@@ -217,19 +218,19 @@ impl CheckedCall<'_> {
 
     /// Returns whether the call is made in a situation for which a twin has separate answers, such as without
     /// a login or during a search.
-    fn is_in(&self, situation: Word) -> bool {
+    fn is_in(&self, situation: Keyword) -> bool {
         let session = self.target.session;
         match situation {
-            Word::LoggedOut => self.target.slot.role().is_none(),
-            Word::ReadOnly => match session {
+            Keyword::LoggedOut => self.target.slot.role().is_none(),
+            Keyword::ReadOnly => match session {
                 Some(session) => !session.is_read_write(),
                 None => {
                     self.call.function() == Function::C_OpenSession && self.call.flags() & CKF_RW_SESSION == 0
                 }
             },
-            Word::Callback => self.call.has_callback(),
-            Word::DuringSearch => session.is_some_and(|session| lock(&session.search).is_some()),
-            Word::DuringDigest => session.is_some_and(|session| {
+            Keyword::Callback => self.call.has_callback(),
+            Keyword::DuringSearch => session.is_some_and(|session| lock(&session.search).is_some()),
+            Keyword::DuringDigest => session.is_some_and(|session| {
                 lock(&session.operations).started_by(Function::C_DigestInit).is_some()
             }),
             _ => false,
@@ -238,7 +239,7 @@ impl CheckedCall<'_> {
 }
 
 /// Removes and returns the rejections that `init` has deferred to the next call of its operation.
-fn take_deferred(session: &Session, init: Function) -> Vec<Refusal> {
+fn take_deferred(session: &Session, init: Function) -> Vec<Rejection> {
     let mut deferred = lock(&session.deferred);
     deferred.extract_if(.., |(function, _)| *function == init).map(|(_, rejection)| rejection).collect()
 }

@@ -16,7 +16,7 @@ use cryptoki_sys::{
 };
 use strongroom_client::{ClusterConfig, NodeResponse, SendOptions, process_log};
 use strongroom_model::{Error, Handle, MechanismType, Result, ReturnCode};
-use strongroom_twin::{Answer, Answers, Operation, Provenance, Question, Refusal, Subject, Twin, Word};
+use strongroom_twin::{Answer, Answers, Keyword, Operation, Provenance, Question, Rejection, Subject, Twin};
 use strongroom_wire::token_gate::RUN_VARIABLE;
 use strongroom_wire::{MechanismEntry, Request};
 
@@ -46,10 +46,10 @@ pub(crate) struct TwinDevice {
 
 impl Device for TwinDevice {
     fn describe_slot(&self, _module: &Module, _slot: &Slot, info: &mut CK_SLOT_INFO) {
-        info.flags = self.with_flag(info.flags, Word::Hardware, CKF_HW_SLOT);
+        info.flags = self.with_flag(info.flags, Keyword::Hardware, CKF_HW_SLOT);
 
         // A slot whose token is absent must have this flag, so a twin may set the flag but never clears it.
-        if self.token_answer(Word::Removable) == Some(&Answer::Bool(true)) {
+        if self.token_answer(Keyword::Removable) == Some(&Answer::Bool(true)) {
             info.flags |= CKF_REMOVABLE_DEVICE;
         }
     }
@@ -57,26 +57,26 @@ impl Device for TwinDevice {
     /// Replaces the token's manufacturer, model, limits and capabilities with the device's. The label, the
     /// serial number and the PIN flags stay the cluster's.
     fn describe_token(&self, _module: &Module, _slot: &Slot, info: &mut CK_TOKEN_INFO) {
-        if let Some(Answer::Text(text)) = self.token_answer(Word::Manufacturer) {
+        if let Some(Answer::Text(text)) = self.token_answer(Keyword::Manufacturer) {
             info.manufacturerID = padded(text);
         }
-        if let Some(Answer::Text(text)) = self.token_answer(Word::Model) {
+        if let Some(Answer::Text(text)) = self.token_answer(Keyword::Model) {
             info.model = padded(text);
         }
-        if let Some(&Answer::Version(major, minor)) = self.token_answer(Word::Firmware) {
+        if let Some(&Answer::Version(major, minor)) = self.token_answer(Keyword::Firmware) {
             info.firmwareVersion = CK_VERSION { major, minor };
         }
 
-        if let Some(&Answer::Number(max)) = self.token_answer(Word::MaxSessions) {
+        if let Some(&Answer::Number(max)) = self.token_answer(Keyword::MaxSessions) {
             info.ulMaxSessionCount = narrow_limit(max);
         }
-        if let Some(&Answer::Number(max)) = self.token_answer(Word::MaxRwSessions) {
+        if let Some(&Answer::Number(max)) = self.token_answer(Keyword::MaxRwSessions) {
             info.ulMaxRwSessionCount = narrow_limit(max);
         }
 
-        info.flags = self.with_flag(info.flags, Word::Rng, CKF_RNG);
-        info.flags = self.with_flag(info.flags, Word::DualOperations, CKF_DUAL_CRYPTO_OPERATIONS);
-        info.flags = self.with_flag(info.flags, Word::PinPad, CKF_PROTECTED_AUTHENTICATION_PATH);
+        info.flags = self.with_flag(info.flags, Keyword::Rng, CKF_RNG);
+        info.flags = self.with_flag(info.flags, Keyword::DualOperations, CKF_DUAL_CRYPTO_OPERATIONS);
+        info.flags = self.with_flag(info.flags, Keyword::PinPad, CKF_PROTECTED_AUTHENTICATION_PATH);
     }
 
     fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
@@ -84,7 +84,7 @@ impl Device for TwinDevice {
     }
 
     fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
-        self.enforce(self.twin.refusal(Subject::Mechanisms, Question::Mechanism(kind)))?;
+        self.enforce(self.twin.rejection(Subject::Mechanisms, Question::Mechanism(kind)))?;
         self.listed_entry(Plain.mechanism(node_mechanisms, kind)?).ok_or_else(|| unlisted_mechanism(kind))
     }
 
@@ -97,12 +97,12 @@ impl Device for TwinDevice {
     }
 
     fn has_pin_pad(&self) -> bool {
-        self.token_answer(Word::PinPad) == Some(&Answer::Bool(true))
+        self.token_answer(Keyword::PinPad) == Some(&Answer::Bool(true))
     }
 
     fn generates_iv(&self, operation: Operation) -> bool {
         let subject = Subject::Use(operation, MechanismType::AES_GCM);
-        self.twin.answers().get(subject, Word::GeneratesIv) == Some(&Answer::Bool(true))
+        self.twin.answers().get(subject, Keyword::GeneratesIv) == Some(&Answer::Bool(true))
     }
 }
 
@@ -166,14 +166,14 @@ impl TwinDevice {
                 flags: info.flags,
                 ..entry
             }),
-            Some(Answer::Refused(_)) => None,
+            Some(Answer::Rejected(_)) => None,
             _ => Some(entry),
         }
     }
 
     /// Sets or clears `flag` according to the device's answer for `keyword`. Without an answer, keeps the
     /// flag.
-    fn with_flag(&self, flags: CK_FLAGS, keyword: Word, flag: CK_FLAGS) -> CK_FLAGS {
+    fn with_flag(&self, flags: CK_FLAGS, keyword: Keyword, flag: CK_FLAGS) -> CK_FLAGS {
         match self.token_answer(keyword) {
             Some(Answer::Bool(true)) => flags | flag,
             Some(Answer::Bool(false)) => flags & !flag,
@@ -182,16 +182,16 @@ impl TwinDevice {
     }
 
     fn has_version_2(&self) -> bool {
-        matches!(self.token_answer(Word::Cryptoki), Some(Answer::Version(2, _)))
+        matches!(self.token_answer(Keyword::Cryptoki), Some(Answer::Version(2, _)))
     }
 
     /// Returns the device's answer for a keyword in the `token` table of the twin's file.
-    fn token_answer(&self, keyword: Word) -> Option<&Answer> {
+    fn token_answer(&self, keyword: Keyword) -> Option<&Answer> {
         self.twin.answers().effective(Subject::Token, keyword.into())
     }
 
     /// Fails with the first of the twin's rejections. In report mode, reports all of them and succeeds.
-    fn enforce(&self, rejections: impl IntoIterator<Item = Refusal>) -> Result<()> {
+    fn enforce(&self, rejections: impl IntoIterator<Item = Rejection>) -> Result<()> {
         for rejection in rejections {
             let message = self.report(rejection);
             if !self.only_reports {
@@ -210,7 +210,7 @@ impl TwinDevice {
 
     /// Writes a rejection to the log and to the recording, and returns its message.
     #[cold]
-    fn report(&self, rejection: Refusal) -> String {
+    fn report(&self, rejection: Rejection) -> String {
         let message = format!("{}:{}: {rejection}", self.name, rejection.line);
         let verb = if self.only_reports { "would refuse" } else { "refuses" };
 
@@ -246,14 +246,14 @@ fn configured_versions() -> Option<Vec<(u8, u8)>> {
     let config = configuration::preview().ok()?;
     let mut versions = Vec::new();
     for cluster in &config.clusters {
-        let answers = Answers::read_token_facts(cluster.twin.as_ref()?).ok()?;
+        let answers = Answers::read_token_table(cluster.twin.as_ref()?).ok()?;
         versions.push(stated_version(&answers)?);
     }
     Some(versions)
 }
 
 fn stated_version(answers: &Answers) -> Option<(u8, u8)> {
-    match answers.get(Subject::Token, Word::Cryptoki) {
+    match answers.get(Subject::Token, Keyword::Cryptoki) {
         Some(&Answer::Version(major, minor)) => Some((major, minor)),
         _ => None,
     }
@@ -261,6 +261,6 @@ fn stated_version(answers: &Answers) -> Option<(u8, u8)> {
 
 /// Prints why a twin can't be loaded, and returns that message as a `CKR_GENERAL_ERROR`.
 fn load_error(message: String) -> Error {
-    process_log::tell_user(format_args!("{message}"));
+    process_log::report_to_user(format_args!("{message}"));
     Error::new(ReturnCode::GENERAL_ERROR, message)
 }

@@ -1,12 +1,12 @@
 //! Applies a twin to requests about objects: checks and adapts their templates, and the attributes in
 //! responses.
 
-use strongroom_client::{NodeResponse, Patience, Route, Search, SendOptions};
+use strongroom_client::{NodeResponse, ReconnectPolicy, Route, Search, SendOptions};
 use strongroom_model::{
     AttributeType as A, Attributes, Handle, KeyType, Mechanism, ObjectClass, Result, ReturnCode, Value,
 };
 use strongroom_twin::{
-    Change, Kind, Object, Operation, Origin, Provenance, Question, Reading, Subject, Word,
+    Change, Keyword, Kind, Object, Operation, Origin, Provenance, Question, Reading, Subject,
 };
 use strongroom_wire::{AttributeResult, Request, Response, UnexpectedResponse};
 
@@ -130,8 +130,9 @@ impl TwinDevice {
         };
         let handle = *handle;
 
-        let object = send_internal(session, &Request::Object { handle }, options.route, Patience::Reconnect)?
-            .into_object()?;
+        let object =
+            send_internal(session, &Request::Object { handle }, options.route, ReconnectPolicy::Reconnect)?
+                .into_object()?;
         let kind = Kind::new(object.class, object.key_type);
 
         // `C_CopyObject` adds the source's `CKA_TOKEN` to the template. That isn't a change, so the attribute
@@ -166,7 +167,7 @@ impl TwinDevice {
     ) -> Result<NodeResponse> {
         // The twin needs further attributes to classify the object. They're added to the same request, so
         // that a fault plan sees the same number of requests as without a twin.
-        let additional = Object::FACTS.into_iter().filter(|attribute| !requested.contains(attribute));
+        let additional = Object::SELECTORS.into_iter().filter(|attribute| !requested.contains(attribute));
         let types: Vec<_> = requested.iter().copied().chain(additional).collect();
         let request = Request::GetAttributes { handle, types: types.clone() };
         let mut reply = session.send_unchanged(&request, options)?;
@@ -190,7 +191,7 @@ impl TwinDevice {
                 *result = AttributeResult::Value(value);
                 return Ok(());
             }
-            Some(Reading::Refused(rejection)) => rejection,
+            Some(Reading::Rejected(rejection)) => rejection,
         };
 
         // In report mode, `enforce` succeeds, and the cluster's result stays.
@@ -206,7 +207,7 @@ impl TwinDevice {
 
     /// Checks that the device can wrap or unwrap this kind of key with the mechanism.
     fn check_target(&self, operation: Operation, mechanism: &Mechanism, target: Kind) -> Result<()> {
-        self.enforce(self.twin.refusal(Subject::Use(operation, mechanism.kind), Question::Target(target)))
+        self.enforce(self.twin.rejection(Subject::Use(operation, mechanism.kind), Question::Target(target)))
     }
 
     fn provenance(&self, handle: Handle) -> Option<Provenance> {
@@ -236,10 +237,10 @@ pub(in crate::device) fn send_internal(
     session: &Session,
     request: &Request,
     route: Route,
-    retry: Patience,
+    retry: ReconnectPolicy,
 ) -> Result<Response> {
     let request = session.slot().to_cluster_request(request)?;
-    let options = SendOptions { route, patience: retry, ..SendOptions::default() };
+    let options = SendOptions { route, reconnect: retry, ..SendOptions::default() };
     Ok(session.client().send(&request, options)?.response)
 }
 
@@ -264,8 +265,8 @@ fn applies_to_new_object(
     template: &Attributes,
 ) -> bool {
     match question {
-        Question::Word(Word::LoggedOut) => session.slot().role().is_none(),
-        Question::Word(Word::ReadOnly) => !session.is_read_write(),
+        Question::Keyword(Keyword::LoggedOut) => session.slot().role().is_none(),
+        Question::Keyword(Keyword::ReadOnly) => !session.is_read_write(),
         Question::Same(attribute) => template.get(attribute).is_some_and(|value| {
             let duplicate = Attributes::new().with(A::CLASS, class.to_ck()).with(attribute, value.clone());
             object_exists(session, duplicate)
@@ -278,7 +279,7 @@ fn applies_to_new_object(
 fn imposed_template(session: &Session, key: Handle, attribute: A) -> Attributes {
     let request = Request::GetAttributes { handle: key, types: vec![attribute] };
     if let Ok(Response::Answers(mut results)) =
-        send_internal(session, &request, Route::Of(key), Patience::Reconnect)
+        send_internal(session, &request, Route::Of(key), ReconnectPolicy::Reconnect)
         && let Some(AttributeResult::Value(Value::Template(template))) = results.pop()
     {
         return template;
@@ -290,7 +291,8 @@ fn imposed_template(session: &Session, key: Handle, attribute: A) -> Attributes 
 fn object_exists(session: &Session, template: Attributes) -> bool {
     let mut search = Search::new(session.client(), template);
     while search.has_more()
-        && let Ok(found) = search.ask(|request, route, retry| send_internal(session, request, route, retry))
+        && let Ok(found) =
+            search.fetch_page(|request, route, retry| send_internal(session, request, route, retry))
     {
         if !found.is_empty() {
             return true;
@@ -302,7 +304,7 @@ fn object_exists(session: &Session, template: Attributes) -> bool {
 /// Picks the values of the attributes by which a twin classifies an object out of a node's results.
 fn classifying_attributes(types: &[A], results: &[AttributeResult]) -> Attributes {
     let results =
-        types.iter().copied().zip(results).filter(|(attribute, _)| Object::FACTS.contains(attribute));
+        types.iter().copied().zip(results).filter(|(attribute, _)| Object::SELECTORS.contains(attribute));
     results.filter_map(|(attribute, result)| Some((attribute, value_of(result).ok()?.clone()))).collect()
 }
 

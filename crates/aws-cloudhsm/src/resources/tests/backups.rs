@@ -296,7 +296,7 @@ fn restored_cluster_is_active_and_outlives_its_backup() {
     let seed = |image: &BackupInfo| {
         image.origin.as_ref().is_some_and(|origin| origin.seed_of.is_some()) && image.delete_at.is_none()
     };
-    assert!(!world.plane.images().iter().map(AsRef::as_ref).any(seed));
+    assert!(!world.plane.archives().iter().map(AsRef::as_ref).any(seed));
 }
 
 #[test]

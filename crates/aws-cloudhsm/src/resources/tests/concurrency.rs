@@ -90,11 +90,11 @@ fn failed_hsm_change_reports_reason_and_is_retried() {
     world.plane.set_failing(true);
     let never_made = world.add_hsm(&ann(), &id).unwrap().hsm_id;
     fails(&hsms()[1], HsmState::CreateInProgress);
-    let [trouble] = &world.manager.troubles()[..] else { panic!("one trouble") };
-    assert_eq!(trouble.cluster, id.as_str());
+    let [problem] = &world.manager.problems()[..] else { panic!("one problem") };
+    assert_eq!(problem.cluster, id.as_str());
     assert!(
-        trouble.text.contains(never_made.as_str()) && trouble.cause.contains("out of order"),
-        "{trouble:?}"
+        problem.text.contains(never_made.as_str()) && problem.cause.contains("out of order"),
+        "{problem:?}"
     );
     world.drop_hsm(&ann(), &id, &never_made).unwrap();
     assert_eq!(hsms(), std::slice::from_ref(&first));
@@ -109,5 +109,5 @@ fn failed_hsm_change_reports_reason_and_is_retried() {
     world.clock.pass(1);
     let [left] = &hsms()[..] else { panic!("one HSM") };
     assert_eq!((&left.hsm_id, left.state, &left.state_message), (&second.hsm_id, HsmState::Active, &None));
-    assert_eq!(world.manager.troubles(), []);
+    assert_eq!(world.manager.problems(), []);
 }

@@ -39,8 +39,8 @@ fn unserved_cluster_is_neither_restored_nor_forgotten() {
     world.add_hsm(&ann(), &id).unwrap();
     world.drop_hsm(&ann(), &id, &first).unwrap();
     world.wait();
-    let troubles = world.manager.troubles();
-    assert_eq!(troubles.iter().filter(|trouble| trouble.cause.contains("can't serve")).count(), 2);
+    let problems = world.manager.problems();
+    assert_eq!(problems.iter().filter(|problem| problem.cause.contains("can't serve")).count(), 2);
     world.plane.set_unavailable(false);
     world.wait();
     assert_eq!(world.cluster(&ann(), &id).hsms.len(), 1);
@@ -54,14 +54,14 @@ fn lost_records_end_no_cluster_and_delete_no_only_copy() {
     let backup_id = world.backups(&ann())[0].backup_id.clone();
     world.clone_of(&ann(), backup_id.as_str()).unwrap();
     world.manager.delete_backup(&ann(), DeleteBackupInput { backup_id }).unwrap();
-    let images = world.plane.images();
+    let images = world.plane.archives();
     let counted = |world: &World| world.manager.managed_clusters().len();
     assert_eq!(counted(&world), 2);
     world.store = Arc::new(MemoryStore::new());
     world.restart();
     world.wait();
     assert_eq!(counted(&world), 0);
-    assert_eq!(world.plane.images(), images);
+    assert_eq!(world.plane.archives(), images);
     assert!(world.plane.nodes(id.as_str()).is_some());
 }
 

@@ -147,7 +147,7 @@ fn failed_write_changes_nothing() {
     let world = World::new();
     let id = world.active(&ann());
     let backup_id = world.backups(&ann())[0].backup_id.clone();
-    let (before, images) = (world.cluster(&ann(), &id), world.plane.images().len());
+    let (before, images) = (world.cluster(&ann(), &id), world.plane.archives().len());
     world.store.set_full(true);
     let full = |result: Result<(), Exception>| refused(result, INTERNAL, "can't be written");
     full(world.resources().create_cluster(&ann(), create_input()).map(drop));
@@ -166,7 +166,7 @@ fn failed_write_changes_nothing() {
     assert_eq!(world.cluster(&ann(), &id), before);
     assert!(world.backups(&caller("111111111111", "eu-west-1")).is_empty());
     // Images of failed calls are being deleted.
-    let kept = world.plane.images().into_iter().filter(|image| image.delete_at.is_none());
+    let kept = world.plane.archives().into_iter().filter(|image| image.delete_at.is_none());
     assert_eq!(kept.count(), images);
     world.add_hsm(&ann(), &id).unwrap();
 }

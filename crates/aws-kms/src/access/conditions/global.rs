@@ -1,7 +1,7 @@
 //! The values of AWS's global condition keys (`aws:…`), which apply to every service.
 
 use serde_json::Value;
-use strongroom_aws::policy::GlobalFacts;
+use strongroom_aws::policy::GlobalContext;
 
 use super::{PolicyContext, Values, json_values, values_by_name};
 
@@ -19,7 +19,7 @@ impl PolicyContext<'_> {
             return Some(self.request_tags().map(|(key, _)| key.to_owned()).collect());
         }
 
-        let global = GlobalFacts {
+        let global = GlobalContext {
             caller: self.call.caller,
             now: self.call.now,
             owner: &self.place.account,

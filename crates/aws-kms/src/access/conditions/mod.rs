@@ -175,7 +175,7 @@ impl PolicyContext<'_> {
             caller: self.call.caller,
             action: &format!("kms:{}", self.action),
             resource: &self.place.arn(),
-            facts: &|name| self.values(name),
+            context: &|name| self.values(name),
         })
     }
 

@@ -11,7 +11,7 @@ use base64ct::{Base64UrlUnpadded, Encoding};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::policy::Decision;
-use strongroom_aws::{Exception, Region, shown};
+use strongroom_aws::{Exception, Region, quoted};
 
 use super::identifiers::{KeyIdForms, resolve};
 use super::{RequestContext, ResolvedKey, denied, missing_key};
@@ -352,7 +352,7 @@ fn foreign_grant_token() -> Exception {
 }
 
 fn grant_not_found(id: &str) -> Exception {
-    errors::not_found(format!("Grant ID {} not found: ListGrants returns the grants of a key.", shown(id)))
+    errors::not_found(format!("Grant ID {} not found: ListGrants returns the grants of a key.", quoted(id)))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Validates the principals, constraints and operations of a new grant.
 
 use strongroom_aws::policy::Principal;
-use strongroom_aws::{AccountId, Caller, Exception, Region, shown};
+use strongroom_aws::{AccountId, Caller, Exception, Region, quoted};
 
 use super::CreateGrantInput;
 use crate::errors;
@@ -89,7 +89,7 @@ pub(super) fn principal_account(name: &str, region: &Region) -> Result<AccountId
     }
 
     principal.as_ref().and_then(Principal::account).cloned().ok_or_else(|| {
-        errors::invalid_arn(format!("{} isn't the ARN of an account, a user or a role.", shown(name)))
+        errors::invalid_arn(format!("{} isn't the ARN of an account, a user or a role.", quoted(name)))
     })
 }
 

@@ -278,7 +278,7 @@ fn admit(access: &Access, headers: &[(&'static str, &str)]) -> Result<Caller, Ex
     let map = map(headers);
     let peer = std::net::Ipv4Addr::new(127, 0, 0, 2).into();
     let request = HttpRequest { peer, method: "POST", path: "/", query: None, headers: &map, body: b"" };
-    access.admit(&request, &API, "id")
+    access.authorize(&request, &API, "id")
 }
 
 #[test]

@@ -7,7 +7,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use strongroom_faults::{FAULT_KINDS, Fault};
 use strongroom_model::{Handle, NodeId, ObjectLocation, UserName};
-use strongroom_monitor::{Mark, MarkKind, Moment, short};
+use strongroom_monitor::{Mark, MarkKind, Moment};
+use strongroom_text::abbreviate;
 use strongroom_wire::InstanceId;
 
 use super::{ClusterInterceptor, MAX_MAP_ENTRIES};
@@ -83,7 +84,7 @@ impl ClusterInterceptor {
     }
 
     /// Evicts the records of lost nodes that are too old to lead to a failover mark.
-    pub fn forget_lost(&self, now: Moment) {
+    pub fn evict_lost_nodes(&self, now: Moment) {
         let mut lost_nodes = self.causes.lost_nodes.lock();
         lost_nodes.retain(|_, (_, lost_at)| now.since(*lost_at) < FAILOVER_WINDOW);
         self.causes.has_lost_nodes.store(!lost_nodes.is_empty(), Ordering::Relaxed);
@@ -95,10 +96,10 @@ impl ClusterInterceptor {
     }
 
     /// Counts a fault of the plan that has fired, and adds a mark for it to the timeline.
-    pub fn note_happened(&self, fault: &Fault) {
+    pub fn record_fired(&self, fault: &Fault) {
         self.count_fault(fault.kind());
         let mark = Mark::new(MarkKind::Fault, format!("The fault in line {} of the plan fired", fault.line));
-        self.timeline.mark_again(mark.because(short(&fault.text)), Moment::now());
+        self.timeline.mark_again(mark.because(abbreviate(&fault.text)), Moment::now());
     }
 
     /// Returns how often each of the [`FAULT_KINDS`] has fired, including the kinds that have never fired.

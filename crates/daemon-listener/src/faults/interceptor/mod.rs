@@ -1,7 +1,8 @@
 //! The state that applies to requests on their way to a node: injected faults, the fault plan, the simulated
 //! capacity of an HSM, and statistics.
 //!
-//! A single atomic load, [`Faults::now`], tells a connection whether anything other than statistics applies.
+//! A single atomic load, [`Faults::current`], tells a connection whether anything other than statistics
+//! applies.
 
 mod causes;
 mod token_presence;
@@ -12,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
-use strongroom_faults::{Break, Capacity, Judge, Outcome, Queue};
+use strongroom_faults::{Capacity, DropPoint, Evaluator, Outcome, Queue};
 use strongroom_model::UnusualAnswer;
 use strongroom_monitor::Timeline;
 use strongroom_wire::{Envelope, InstanceId, Request};
@@ -67,7 +68,7 @@ pub struct ClusterInterceptor {
     /// The faults that the plan has assigned to the next request of each session.
     pending_faults: Mutex<HashMap<ClientSession, PendingFault>>,
     /// An evaluator without faults, which numbers the calls of a recording while no plan is loaded.
-    default_evaluator: RwLock<Judge>,
+    default_evaluator: RwLock<Evaluator>,
     /// The outcomes that wait for their clients to send `CallQuery::Rest`, keyed by client and outcome ID.
     deferred_outcomes: Mutex<HashMap<(InstanceId, u64), Outcome>>,
     next_deferred_id: AtomicU64,
@@ -80,7 +81,7 @@ pub struct ClusterInterceptor {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PendingFault {
     /// Whether the connection breaks before or after the node executes the request, if it breaks at all.
-    pub(crate) drop_point: Option<Break>,
+    pub(crate) drop_point: Option<DropPoint>,
     /// How long the fault has already delayed the call.
     pub(crate) delay: Duration,
     /// The line of the fault in the plan.
@@ -95,7 +96,7 @@ pub(crate) struct PendingFault {
 /// respond. It meets no faults and isn't counted, so that observing an application changes neither the
 /// application's behavior nor the metrics.
 pub(crate) fn is_observer_request(envelope: &Envelope) -> bool {
-    matches!(envelope.request, Request::Announce(_))
+    matches!(envelope.request, Request::Notify(_))
         || envelope.request.is_beside_call(envelope.extras.as_deref())
 }
 
@@ -133,13 +134,13 @@ impl ClusterInterceptor {
 
     /// Calls `evaluate` with the evaluator of `plan` and the time since the plan was loaded. Without a plan,
     /// `evaluate` gets an evaluator that only numbers calls.
-    pub fn with_judge<T>(
+    pub fn with_evaluator<T>(
         &self,
         plan: Option<&RunningPlan>,
-        evaluate: impl FnOnce(&Judge, Duration) -> T,
+        evaluate: impl FnOnce(&Evaluator, Duration) -> T,
     ) -> T {
         match plan {
-            Some(plan) => plan.with_shared_counts(|| evaluate(&plan.judge, plan.now())),
+            Some(plan) => plan.with_shared_counts(|| evaluate(&plan.evaluator, plan.elapsed())),
             None => evaluate(&self.default_evaluator.read(), Duration::ZERO),
         }
     }
@@ -194,10 +195,10 @@ impl ClusterInterceptor {
 
     /// Discards the decisions that an ended plan has left for calls in progress, and restarts the numbering
     /// of calls.
-    pub fn forget_calls(&self) {
+    pub fn reset_calls(&self) {
         self.pending_faults.lock().clear();
         self.deferred_outcomes.lock().clear();
         self.throttled_calls.lock().clear();
-        *self.default_evaluator.write() = Judge::default();
+        *self.default_evaluator.write() = Evaluator::default();
     }
 }

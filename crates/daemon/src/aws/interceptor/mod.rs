@@ -15,10 +15,11 @@ use serde_json::{Value, json};
 use strongroom_aws::{ApiCall, CallResult, Delivery, Exception, Interception, Interceptor};
 use strongroom_client::trace_file;
 use strongroom_daemon_listener::RunningPlan;
-use strongroom_faults::{Break, FailedCall, InterceptedCall, Outcome, Verdict};
+use strongroom_faults::{DropPoint, FailedCall, InterceptedCall, Outcome, Verdict};
 use strongroom_http::Delay;
 use strongroom_model::{AWS_NO_REPLY, AWS_OK, AWS_THROTTLING, AwsService, MechanismType, ck};
-use strongroom_monitor::{ListedCall, Moment, short};
+use strongroom_monitor::{ListedCall, Moment};
+use strongroom_text::abbreviate;
 use strongroom_wire::recorded_time;
 
 use self::retries::Retries;
@@ -123,7 +124,7 @@ impl AwsInterceptor {
         let plan = cluster.interceptor().plan.read().clone();
 
         // Looking up a key's names reads all aliases, so skip it unless a recording or a fault needs them.
-        let mut faults = plan.iter().flat_map(|plan| &plan.judge.plan().faults);
+        let mut faults = plan.iter().flat_map(|plan| &plan.evaluator.plan().faults);
         let needs_names = file.is_some() || recorder.is_on() || faults.any(|fault| fault.when.key.is_some());
         let key_names = if needs_names { call.resource_names() } else { Vec::new() };
 
@@ -196,11 +197,11 @@ impl AwsInterceptor {
         let is_ecdsa = call.signing_algorithm.as_ref().is_some_and(|name| name.starts_with("ECDSA"));
         let intercepted = InterceptedCall {
             mechanism: if is_ecdsa { Some(MechanismType(ck::CKM_ECDSA)) } else { None },
-            ..InterceptedCall::of_aws(&function, call.resource.as_deref(), key_names)
+            ..InterceptedCall::for_aws(&function, call.resource.as_deref(), key_names)
         };
 
         self.retries.decide(call, plan, |retry| {
-            let outcome = interceptor.with_judge(plan.map(Arc::as_ref), |judge, now| match retry {
+            let outcome = interceptor.with_evaluator(plan.map(Arc::as_ref), |judge, now| match retry {
                 Some((previous, attempt)) => judge.decide_retry(&intercepted, previous, attempt, now),
                 None => judge.decide(&intercepted, now),
             });
@@ -210,7 +211,7 @@ impl AwsInterceptor {
                 && fault.event().is_none()
                 && retry.is_none_or(|(previous, _)| previous.fault != outcome.fault)
             {
-                interceptor.note_happened(fault);
+                interceptor.record_fired(fault);
             }
             outcome
         })
@@ -233,9 +234,9 @@ impl AwsInterceptor {
         let listed = ListedCall {
             aws_result: Some(result_name(result)),
             fault,
-            key: call.resource.as_deref().map(short),
-            message: result.as_ref().err().map(|exception| short(&exception.message)),
-            ..ListedCall::of(function(call), None)
+            key: call.resource.as_deref().map(abbreviate),
+            message: result.as_ref().err().map(|exception| abbreviate(&exception.message)),
+            ..ListedCall::new(function(call), None)
         };
 
         let timeline = &cluster.interceptor().timeline;
@@ -249,7 +250,7 @@ impl AwsInterceptor {
 /// Returns whether a cluster's fault plan has a fault for a function that starts with `prefix`.
 fn plan_names_api(cluster: &ClusterService, prefix: &str) -> bool {
     let plan = cluster.interceptor().plan.read();
-    let faults = plan.iter().flat_map(|plan| &plan.judge.plan().faults);
+    let faults = plan.iter().flat_map(|plan| &plan.evaluator.plan().faults);
     faults.flat_map(|fault| &fault.when.functions).any(|function| function.starts_with(prefix))
 }
 
@@ -278,14 +279,14 @@ fn apply_outcome(
         Verdict::Throw(exception) => return fail(exception.status, exception.name),
         Verdict::Busy => return fail(400, AWS_THROTTLING),
         Verdict::Drop(point) => {
-            if *point == Break::After {
+            if *point == DropPoint::After {
                 let _ = perform(Delivery::Lost);
             }
             return fail(500, AWS_NO_REPLY);
         }
         Verdict::Answer(answer) => return perform(Delivery::Unusual(*answer)),
-        Verdict::Event(due) => _ = plan.cause(due),
-        Verdict::GoOn | Verdict::Hang(_) | Verdict::Fail(_) | Verdict::Forget(_) => {}
+        Verdict::Event(due) => _ = plan.start_event(due),
+        Verdict::Proceed | Verdict::Hang(_) | Verdict::Fail(_) | Verdict::Forget(_) => {}
     }
     perform(Delivery::Sent)
 }
@@ -342,9 +343,9 @@ mod tests {
     #[test]
     fn plans_know_every_operation_that_is_served() {
         let served = [
-            strongroom_aws_kms::unserved,
-            strongroom_aws_private_ca::unserved,
-            strongroom_aws_cloudhsm::unserved,
+            strongroom_aws_kms::unavailable,
+            strongroom_aws_private_ca::unavailable,
+            strongroom_aws_cloudhsm::unavailable,
         ];
         for (known, service) in AwsService::ALL.into_iter().zip(served.map(|new| new(String::new()))) {
             let api = service.api();

@@ -190,7 +190,7 @@ impl Authorities {
         let authority = match self.read(kind, sealing)? {
             Some(content) => Authority::from_bytes(&content).map_err(not_created)?,
             None => {
-                let authority = Authority::make(kind, SystemClock.now()).map_err(not_created)?;
+                let authority = Authority::generate(kind, SystemClock.now()).map_err(not_created)?;
                 self.seal(kind, &authority.to_bytes().map_err(not_created)?, sealing)?;
                 authority
             }

@@ -11,8 +11,8 @@ use strongroom_daemon_control::{
     UnfiredFaults,
 };
 use strongroom_daemon_home::files::FileError;
-use strongroom_daemon_listener::RunningPlan;
-use strongroom_faults::{Capacity, DueEvent, Event, InvalidPlan, Inventory, Neighbors, Nodes, Plan};
+use strongroom_daemon_listener::{ImpossibleEvent, RunningPlan};
+use strongroom_faults::{Capacity, ClusterResources, DueEvent, Event, InvalidPlan, Neighbors, Nodes, Plan};
 use strongroom_model::{HsmType, is_service_cluster};
 use strongroom_monitor::{Mark, MarkKind, Moment};
 use strongroom_os::files::{read_at, write_at};
@@ -164,7 +164,7 @@ impl ClusterManager {
         self.end_plan(&service);
         // Write the audit record before the plan starts, because the plan may fill the log's disk
         // immediately.
-        let loaded = format!("A fault plan from {} was loaded", strongroom_monitor::short(&source));
+        let loaded = format!("A fault plan from {} was loaded", strongroom_text::abbreviate(&source));
         self.audit(cluster, &OwnerAction::InjectFault(loaded));
 
         let text = strongroom_text::decode(text).map(|text| text.to_string()).unwrap_or_default();
@@ -206,9 +206,11 @@ impl ClusterManager {
             let Some(service) = service.upgrade() else { return Ok(()) };
 
             let cause = if starts { plan.cause_of(due) } else { "The plan's fault has ended".to_owned() };
-            manager.apply_event(&service, &due.event, starts, &cause).map_err(|error| error.to_string())?;
+            manager
+                .apply_event(&service, &due.event, starts, &cause)
+                .map_err(|error| ImpossibleEvent { reason: error.to_string() })?;
             if starts {
-                service.interceptor().note_happened(plan.fault_of(due));
+                service.interceptor().record_fired(plan.fault_of(due));
             }
             Ok(())
         });
@@ -269,7 +271,7 @@ impl ClusterManager {
 
             let is_loaded = service.interceptor().has_plan(&plan);
             let neighbors = Neighbors { clusters: !is_service_cluster(name), ..self.neighbors_of(cluster) };
-            if is_loaded && plan.judge.plan().check_confined(neighbors).is_err() {
+            if is_loaded && plan.evaluator.plan().check_confined(neighbors).is_err() {
                 tracing::warn!(
                     "the remote fault plan of cluster {cluster} ends, because it would affect cluster {name}"
                 );
@@ -297,7 +299,7 @@ impl ClusterManager {
         let plan = Plan::parse(text).map_err(PlanError::Invalid)?;
 
         let service = self.service(cluster)?;
-        let inventory = Inventory {
+        let inventory = ClusterResources {
             cluster: cluster.to_owned(),
             nodes: service.node_ids(),
             has_backup: self.newest_archive(cluster).is_some(),
@@ -342,7 +344,7 @@ impl ClusterManager {
             self.watch_requests();
             self.audit(cluster, &OwnerAction::InjectFault("The fault plan was cleared".to_owned()));
         }
-        service.interceptor().forget_calls();
+        service.interceptor().reset_calls();
     }
 
     /// Ends a plan that is no longer active, and records its faults that never fired.

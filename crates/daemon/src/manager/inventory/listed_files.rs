@@ -43,7 +43,7 @@ impl ClusterManager {
                 let saved = SavedPasswords::read(&self.home);
                 for (name, listed) in &mut inventory.clusters {
                     listed.has_saved_passwords |=
-                        saved.of(name).is_some_and(|saved| saved.users().next().is_some());
+                        saved.get(name).is_some_and(|saved| saved.users().next().is_some());
                 }
             }
         });
@@ -109,7 +109,10 @@ impl ClusterManager {
     /// Returns whether a cluster that has had saved passwords no longer has any.
     fn are_passwords_missing(&self, inventory: &Inventory) -> bool {
         let saved = SavedPasswords::read(&self.home);
-        inventory.clusters.iter().any(|(name, listed)| listed.has_saved_passwords && saved.of(name).is_none())
+        inventory
+            .clusters
+            .iter()
+            .any(|(name, listed)| listed.has_saved_passwords && saved.get(name).is_none())
     }
 
     /// Returns false for the home directory's `config.toml` if the daemon has read another configuration

@@ -45,7 +45,7 @@ impl ClusterManager {
         }
 
         self.local_stores.record_revisions();
-        self.backups.note_newest_backup();
+        self.backups.record_newest_backup();
         self.add_files_to_inventory(&ListedFile::OF_USERS);
         self.copy_slots_to_inventory();
         self.inventory().repair();

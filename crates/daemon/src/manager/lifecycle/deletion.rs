@@ -6,7 +6,7 @@ use std::io;
 use std::path::PathBuf;
 
 use strongroom_daemon_home::{Home, HomeError};
-use strongroom_os::files::{flush, flush_folder, remove_tree};
+use strongroom_os::files::{flush, flush_directory, remove_tree};
 
 /// The extension of the file that marks a cluster as removed.
 const MARKER_EXTENSION: &str = "removing";
@@ -15,20 +15,20 @@ const MARKER_EXTENSION: &str = "removing";
 pub(crate) fn mark(home: &Home, name: &str) -> io::Result<()> {
     let marker = marker_path(home, name);
     flush(&File::create(&marker)?, &marker)?;
-    flush_folder(&home.clusters())
+    flush_directory(&home.clusters())
 }
 
 /// Removes a cluster's removal marker.
 pub(crate) fn unmark(home: &Home, name: &str) -> io::Result<()> {
     fs::remove_file(marker_path(home, name))?;
-    flush_folder(&home.clusters())
+    flush_directory(&home.clusters())
 }
 
 /// Deletes a cluster's files, and then its removal marker. The audit logs stay.
 pub(crate) fn remove(home: &Home, name: &str) -> io::Result<()> {
     ignore_not_found(fs::remove_file(home.commit_marker(name)))?;
     ignore_not_found(remove_tree(&home.cluster(name)))?;
-    flush_folder(&home.clusters())?;
+    flush_directory(&home.clusters())?;
     unmark(home, name)
 }
 

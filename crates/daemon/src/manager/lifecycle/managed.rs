@@ -138,7 +138,7 @@ impl ClusterManager {
         for node in 0..=last_node {
             self.free_address(name, NodeId(node));
         }
-        self.logs.forget(name, !had_logs);
+        self.logs.remove_cluster(name, !had_logs);
 
         if let Some(stores) = self.stores() {
             if let Err(problem) = stores.remove(name) {

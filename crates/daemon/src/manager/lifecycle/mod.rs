@@ -8,7 +8,7 @@ mod members;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use strongroom_cluster::{CreateOptions, Issue, Officers};
+use strongroom_cluster::{CertificateSource, CreateOptions, Officers};
 use strongroom_crypto::password;
 use strongroom_daemon_control::{BackupInfo, ClusterStatus, CreateCluster, PasswordCheck, ResetPassword};
 use strongroom_model::{CloudHsmOptions, NodeId, Profile, Role, UserName, is_managed_cluster};
@@ -57,9 +57,9 @@ impl ClusterManager {
 
         self.follow_key_files(true)?;
         let certificates = if own_ca {
-            Issue::Awaiting(self.authorities.hardware()?)
+            CertificateSource::Awaiting(self.authorities.hardware()?)
         } else {
-            Issue::SelfIssued(self.authorities.customer()?)
+            CertificateSource::SelfIssued(self.authorities.customer()?)
         };
 
         let options = CreateOptions {
@@ -103,7 +103,7 @@ impl ClusterManager {
             crypto_users: Vec::new(),
             uninitialized: true,
             password_reset: None,
-            certificates: Issue::Awaiting(hardware),
+            certificates: CertificateSource::Awaiting(hardware),
         };
         self.create_at_address(name, first_node, address, || self.create(options))
     }
@@ -122,7 +122,7 @@ impl ClusterManager {
         let serial = service.cluster().info().serial;
         let earlier_backups = self.backups.list(Some(name));
         service.audit_as_deletion(|| self.remove_cluster(name, true))?;
-        self.backups.note_deletion(name, Some(&serial));
+        self.backups.record_deletion(name, Some(&serial));
 
         let mut backups = self.backups.list(Some(name)).into_iter();
         let last = backups.rfind(|backup| earlier_backups.iter().all(|earlier| earlier.id != backup.id));

@@ -35,7 +35,7 @@ impl ClusterManager {
         let Some(stores) = self.stores() else { return false };
 
         let mut has_sent_part = false;
-        match stores.look() {
+        match stores.poll() {
             Ok(messages) => {
                 has_sent_part = self.respond_to_machines(&stores, &messages);
                 self.follow_deletions(&stores, &messages, state);
@@ -96,7 +96,7 @@ impl ClusterManager {
             if is_deleted {
                 self.remove_cluster_from_inventory(&name);
             }
-            stores.forget(&name);
+            stores.remove_local_state(&name);
             reservation.clear_unavailable();
             drop(reservation);
             self.register_lost_clusters();
@@ -108,15 +108,15 @@ impl ClusterManager {
     fn respond_to_machines(&self, stores: &SharedStores, messages: &Messages) -> bool {
         // With outdated root keys, leave joining machines to a machine that has the current keys.
         if !self.has_outdated_keys() {
-            for message in &messages.joining {
-                if let Err(problem) = stores.answer(&self.home, &self.keys(), message) {
+            for message in &messages.join_requests {
+                if let Err(problem) = stores.respond_to_join_request(&self.home, &self.keys(), message) {
                     tracing::warn!("a machine can't join: {problem}");
                 }
             }
         }
 
         let mut has_sent_part = false;
-        for request in &messages.images {
+        for request in &messages.archive_requests {
             match stores.send_part(&self.backups, request) {
                 Ok(was_sent) => has_sent_part |= was_sent,
                 Err(problem) => tracing::warn!("another machine can't copy a backup: {problem}"),
@@ -143,7 +143,7 @@ impl ClusterManager {
             drop(service);
 
             self.clusters.remove_with(&name, || {
-                stores.forget(&name);
+                stores.remove_local_state(&name);
                 if self.is_deleted(&name, fate) {
                     self.remove_cluster_from_inventory(&name);
                 }

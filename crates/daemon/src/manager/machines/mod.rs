@@ -92,7 +92,7 @@ pub(crate) fn open_shared(
             error @ (ClusterError::Damaged { .. }
             | ClusterError::Store(StoreError::Damaged { .. })
             | ClusterError::OtherRoot
-            | ClusterError::WornOut { .. }),
+            | ClusterError::StartsExhausted { .. }),
         ) => {
             return Ok(Opened::Unavailable(OpenError::InEtcd(in_etcd(error))));
         }
@@ -134,7 +134,7 @@ pub(super) fn finish_moves(
     stores: &SharedStores,
     keys: &KeyRing,
 ) -> Result<Vec<String>, StartError> {
-    let mut shared = stores.look()?.clusters;
+    let mut shared = stores.poll()?.clusters;
     for name in &cluster_names(home)?.present {
         if shared.contains(name) && finish_move(home, stores, keys, name)? == Location::Home {
             shared.retain(|other| other != name);
@@ -229,7 +229,7 @@ impl ClusterManager {
         if stores.as_ref().is_some_and(|stores| stores.settings() == settings) {
             return Ok(());
         }
-        let connected = SharedStores::begin(&self.home, self.keys().first_root(), settings)?;
+        let connected = SharedStores::set_up(&self.home, self.keys().first_root(), settings)?;
 
         if let Some(address) = own_address(settings) {
             self.addresses.set_machine(address);
@@ -297,9 +297,7 @@ impl ClusterManager {
         let marker = move_marker(&self.home, name);
         let store = stores.store(name, true)?;
 
-        let moved = service.cluster().move_to(store, &self.keys().roots(), || {
-            fs::write(&marker, "").map_err(|error| error.to_string())
-        });
+        let moved = service.cluster().move_to(store, &self.keys().roots(), || fs::write(&marker, ""));
         if let Err(error) = moved {
             // The copy in etcd is incomplete. The next move replaces it, or the next start deletes it.
             let _ = fs::remove_file(&marker);
@@ -327,7 +325,7 @@ impl ClusterManager {
         service.cluster().move_to(store, &self.keys().roots(), || Ok(()))?;
         stores.remove(name)?;
 
-        let is_last = stores.look().is_ok_and(|found| found.clusters.is_empty());
+        let is_last = stores.poll().is_ok_and(|found| found.clusters.is_empty());
         if is_last && let Err(problem) = leave_at_next_start(&self.home) {
             tracing::warn!("this daemon still needs etcd: {problem}");
         }

@@ -147,7 +147,7 @@ impl<'a> Startup<'a> {
         hash_cost: HashCost,
     ) -> Result<Self, StartError> {
         home.prepare()?;
-        let lock = home.take()?;
+        let lock = home.acquire_lock()?;
 
         let keys = Arc::new(root_keys::open(home, key_source)?);
         let backups = Arc::new(Backups::open(home, &keys, policy)?);

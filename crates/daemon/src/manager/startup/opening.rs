@@ -213,7 +213,7 @@ pub(in crate::manager) fn start_service(
     let is_restored = marker.exists();
 
     let service = ClusterService::start(home, cluster, is_restored, shared_state, logs, addresses)
-        .inspect_err(|_| logs.forget(&name, false))?;
+        .inspect_err(|_| logs.remove_cluster(&name, false))?;
     if is_restored {
         // If the marker can't be removed, the next start removes it.
         let _ = files::remove(&marker);

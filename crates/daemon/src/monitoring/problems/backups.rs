@@ -1,32 +1,32 @@
 //! Finds the problems of backups and restores.
 
-use strongroom_daemon_control::{BackupState, Severity, Trouble};
+use strongroom_daemon_control::{BackupState, Problem, Severity};
 
 use super::with_start_time;
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::{ClusterManager, ScheduleError};
 
 /// Reports a restore that was interrupted. A restore that is still running isn't a problem.
-pub(super) fn unfinished_restore(manager: &ClusterManager) -> Option<Trouble> {
+pub(super) fn unfinished_restore(manager: &ClusterManager) -> Option<Problem> {
     let marker = RestoreMarker::read(manager.home())?;
     if manager.is_in_maintenance() {
         return None;
     }
-    Some(Trouble::of_daemon(Severity::Bad, "A restore is unfinished", marker))
+    Some(Problem::of_daemon(Severity::Bad, "A restore is unfinished", marker))
 }
 
 /// Warns if scheduled backups fail, or else if the maintenance of their archives does.
-pub(super) fn failing_schedule(manager: &ClusterManager) -> Option<Trouble> {
+pub(super) fn failing_schedule(manager: &ClusterManager) -> Option<Problem> {
     let problems = [&manager.backup_problem, &manager.archive_problem];
     let ScheduleError { since, message, .. } =
         problems.into_iter().find_map(|problem| problem.lock().clone())?;
 
-    let problem = Trouble::of_daemon(Severity::Warning, "Backups fail", message);
+    let problem = Problem::of_daemon(Severity::Warning, "Backups fail", message);
     Some(with_start_time(manager, problem, Some(since)))
 }
 
 /// Warns of backups whose archives are corrupt, and names the newest.
-pub(super) fn corrupt_archives(manager: &ClusterManager) -> Option<Trouble> {
+pub(super) fn corrupt_archives(manager: &ClusterManager) -> Option<Problem> {
     let damaged = manager.backups().damaged();
     let (id, damage) = damaged.last()?;
 
@@ -37,11 +37,11 @@ pub(super) fn corrupt_archives(manager: &ClusterManager) -> Option<Trouble> {
     let cause = format!(
         "{damage}. Check the disk, then run `strongroom backup create` and `strongroom backup delete --id {id}`"
     );
-    Some(Trouble::of_daemon(Severity::Warning, text, cause))
+    Some(Problem::of_daemon(Severity::Warning, text, cause))
 }
 
 /// Warns of backups whose archives are on no running machine, and names the newest.
-pub(super) fn unavailable_archives(manager: &ClusterManager) -> Option<Trouble> {
+pub(super) fn unavailable_archives(manager: &ClusterManager) -> Option<Problem> {
     let ids = manager.backups().unavailable();
     let id = ids.last()?;
 
@@ -53,11 +53,11 @@ pub(super) fn unavailable_archives(manager: &ClusterManager) -> Option<Trouble> 
         "Start the daemon on the machine that made it. If that machine is lost, run `strongroom backup create` and \
          `strongroom backup delete --id {id}`"
     );
-    Some(Trouble::of_daemon(Severity::Warning, text, cause))
+    Some(Problem::of_daemon(Severity::Warning, text, cause))
 }
 
 /// Warns if the newest backup of the whole installation is missing some parts.
-pub(super) fn missing_parts(manager: &ClusterManager) -> Option<Trouble> {
+pub(super) fn missing_parts(manager: &ClusterManager) -> Option<Problem> {
     let mut backups = manager.backups().list(None).into_iter();
     let newest = backups.rfind(|info| info.parts.is_installation && info.state == BackupState::Ready)?;
     if newest.parts.missing.is_empty() {
@@ -66,5 +66,5 @@ pub(super) fn missing_parts(manager: &ClusterManager) -> Option<Trouble> {
 
     let text = format!("The newest backup of the installation lacks {}", newest.parts.missing.join(" and "));
     let cause = "When that works again, run `strongroom backup create`";
-    Some(Trouble::of_daemon(Severity::Warning, text, cause))
+    Some(Problem::of_daemon(Severity::Warning, text, cause))
 }

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use strongroom_daemon_control::{About, Severity, Trouble};
+use strongroom_daemon_control::{About, Problem, Severity};
 use strongroom_faults::Event;
 use strongroom_model::ReturnCode;
-use strongroom_monitor::{Errors, ListedCall, Moment, short};
+use strongroom_monitor::{ErrorGroup, ListedCall, Moment};
+use strongroom_text::abbreviate;
 
 use super::causes::Cause;
 use super::nodes::Nodes;
@@ -84,7 +85,7 @@ pub(super) fn is_wrong_login(code: ReturnCode) -> bool {
 }
 
 /// Describes a group of calls that have failed with the same return code.
-pub(super) fn problem(Errors { latest, last, count, .. }: &Errors, now: Moment) -> Trouble {
+pub(super) fn problem(ErrorGroup { latest, last, count, .. }: &ErrorGroup, now: Moment) -> Problem {
     let code = latest.result;
     let is_bad = CLUSTER_FAILURES.contains(&code) && now.since(*last) < RECENT_FAILURE_WINDOW;
     let severity = if is_bad { Severity::Bad } else { Severity::Warning };
@@ -94,13 +95,13 @@ pub(super) fn problem(Errors { latest, last, count, .. }: &Errors, now: Moment) 
     let key = match latest.key.as_deref() {
         None => String::new(),
         Some("") => " with a key without a label".to_owned(),
-        Some(label) => format!(" with the key {}", short(label)),
+        Some(label) => format!(" with the key {}", abbreviate(label)),
     };
     let reason = latest.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
 
-    Trouble {
+    Problem {
         cause: Some(neutralize_commands(&format!("The last was {}{user}{key}{reason}", latest.function))),
-        ..Trouble::new(severity, text, About::Result(code))
+        ..Problem::new(severity, text, About::Result(code))
     }
 }
 
@@ -126,7 +127,7 @@ mod tests {
     #[test]
     fn call_has_only_a_cause_that_existed_when_it_failed() {
         let before = Moment::now();
-        let after = Moment::of(Instant::now() + Duration::from_secs(60));
+        let after = Moment::from_instant(Instant::now() + Duration::from_secs(60));
         let stopped = Condition {
             state: NodeState::Stopped,
             has_lost_etcd: false,
@@ -148,7 +149,7 @@ mod tests {
             (ReturnCode::DEVICE_REMOVED, None, Some(Cause::Stated("removal"))),
             (ReturnCode::KEY_HANDLE_INVALID, None, None),
         ] {
-            let call = ListedCall { result, fault, ..ListedCall::of("C_Sign", Some(NodeId(0))) };
+            let call = ListedCall { result, fault, ..ListedCall::new("C_Sign", Some(NodeId(0))) };
 
             assert_eq!(circumstances.cause_of(&call, after), cause, "{result}");
             assert_eq!(circumstances.cause_of(&call, before), None, "{result}");

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use strongroom_daemon_control::Trouble;
+use strongroom_daemon_control::Problem;
 use strongroom_monitor::Moment;
 
 /// A cause that several problems can share.
@@ -19,19 +19,19 @@ pub(super) enum Cause<'a> {
 }
 
 /// A problem, along with its cause if other problems can share that cause.
-pub(super) type Symptom<'a> = (Option<Cause<'a>>, Trouble);
+pub(super) type Symptom<'a> = (Option<Cause<'a>>, Problem);
 
 /// A [`Symptom`] whose start isn't converted into the problem's timestamp yet.
 pub(super) struct Observation<'a> {
     pub(super) cause: Option<Cause<'a>>,
-    pub(super) problem: Trouble,
+    pub(super) problem: Problem,
     /// When the problem started, if that is known.
     pub(super) since: Option<Moment>,
 }
 
 /// Returns one problem for each cause: the most severe symptom, with the other symptoms added to its
 /// explanation.
-pub(super) fn join(mut symptoms: Vec<Symptom<'_>>) -> Vec<Trouble> {
+pub(super) fn join(mut symptoms: Vec<Symptom<'_>>) -> Vec<Problem> {
     symptoms.sort_by_key(|(_, problem)| Reverse(problem.severity));
 
     let mut joined: Vec<Symptom<'_>> = Vec::new();
@@ -51,7 +51,7 @@ pub(super) fn join(mut symptoms: Vec<Symptom<'_>>) -> Vec<Trouble> {
 }
 
 /// Appends a sentence to the explanation of a problem.
-pub(super) fn add_sentence(problem: &mut Trouble, sentence: &str) {
+pub(super) fn add_sentence(problem: &mut Problem, sentence: &str) {
     problem.cause = Some(match &problem.cause {
         Some(earlier) => format!("{earlier}. {sentence}"),
         None => sentence.to_owned(),
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn worst_symptom_stands_for_its_cause_and_names_the_others() {
         let symptom =
-            |cause, severity, text: &str| (cause, Trouble::new(severity, text.to_owned(), About::Plan));
+            |cause, severity, text: &str| (cause, Problem::new(severity, text.to_owned(), About::Plan));
         let throttled = Some(Cause::Stated("It was throttled"));
 
         let problems = join(vec![

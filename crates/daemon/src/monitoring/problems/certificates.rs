@@ -1,7 +1,7 @@
 //! Warns of certificates that have expired or will expire soon.
 
 use strongroom_cluster::Cluster;
-use strongroom_daemon_control::{About, Severity, Trouble};
+use strongroom_daemon_control::{About, Problem, Severity};
 use strongroom_model::SECONDS_PER_DAY;
 
 use super::{MAX_OF_KIND, counted, unix_seconds};
@@ -15,7 +15,7 @@ const MAX_NOTICE_DAYS: u64 = 365;
 
 /// Returns the problems of the certificates that belong to no cluster. Beyond [`MAX_OF_KIND`], they are only
 /// counted.
-pub(super) fn daemon_problems(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn daemon_problems(manager: &ClusterManager) -> Vec<Problem> {
     let now = unix_seconds(manager);
     let expiries = certificates::daemon_expiries(manager);
 
@@ -25,13 +25,13 @@ pub(super) fn daemon_problems(manager: &ClusterManager) -> Vec<Trouble> {
     let more = expiring.count() as u64;
     if more > 0 {
         let text = format!("Renewal is due for {}", counted(more, "more certificate"));
-        problems.push(Trouble::of_daemon(Severity::Warning, text, "The metrics list all"));
+        problems.push(Problem::of_daemon(Severity::Warning, text, "The metrics list all"));
     }
     problems
 }
 
 /// Returns a problem if a certificate has expired, or will soon. `now` is in seconds since 1970.
-pub(super) fn problem(expiry: &Expiry, cluster: Option<&Cluster>, now: u64) -> Option<Trouble> {
+pub(super) fn problem(expiry: &Expiry, cluster: Option<&Cluster>, now: u64) -> Option<Problem> {
     // Warn during the last fifth of the lifetime. A long-lived certificate needs more notice, because more
     // depends on it, and its operator has less practice at renewing it.
     let lifetime_days = expiry.end.saturating_sub(expiry.start) / SECONDS_PER_DAY;
@@ -46,7 +46,7 @@ pub(super) fn problem(expiry: &Expiry, cluster: Option<&Cluster>, now: u64) -> O
 
     let mut text = format!("{expiry} {when}");
     text[..1].make_ascii_uppercase();
-    Some(Trouble {
+    Some(Problem {
         severity,
         text,
         cause: Some(hint(expiry.kind, cluster)),

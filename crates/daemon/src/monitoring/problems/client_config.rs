@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use strongroom_client::{Config, ConfigError};
-use strongroom_daemon_control::{Severity, Trouble};
+use strongroom_daemon_control::{Problem, Severity};
 use strongroom_daemon_home::ListedFile;
 
 use super::neutralize_commands;
@@ -12,7 +12,7 @@ use crate::manager::ClusterManager;
 use crate::manager::inventory::listed_files::read_intact;
 
 /// Reports invalid settings in `client.toml`, or else slots that differ from those on other machines.
-pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let path = manager.home().client_config();
     match Config::from_file(&path) {
         Ok(config) => slot_conflicts(manager, config, &path),
@@ -20,14 +20,14 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
             if read_intact(ListedFile::ClientConfig, &path).is_some() =>
         {
             let text = "Applications can't use the clients' configuration";
-            vec![Trouble::of_daemon(Severity::Warning, text, neutralize_commands(&error.to_string()))]
+            vec![Problem::of_daemon(Severity::Warning, text, neutralize_commands(&error.to_string()))]
         }
         Err(_) => Vec::new(),
     }
 }
 
 /// Returns a problem for each cluster in etcd that has a different slot on another machine.
-fn slot_conflicts(manager: &ClusterManager, config: Config, path: &Path) -> Vec<Trouble> {
+fn slot_conflicts(manager: &ClusterManager, config: Config, path: &Path) -> Vec<Problem> {
     let Some(stores) = manager.stores() else { return Vec::new() };
     let order = Vec::from_iter(config.clusters.into_iter().map(|cluster| cluster.name));
 
@@ -47,7 +47,7 @@ fn slot_conflicts(manager: &ClusterManager, config: Config, path: &Path) -> Vec<
                  the same order on all machines",
                 path.display()
             );
-            problems.push(Trouble::of_daemon(Severity::Warning, text, hint));
+            problems.push(Problem::of_daemon(Severity::Warning, text, hint));
         }
     }
     problems

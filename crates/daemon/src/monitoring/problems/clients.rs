@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strongroom_daemon_control::{About, Severity, Trouble};
+use strongroom_daemon_control::{About, Problem, Severity};
 use strongroom_daemon_listener::{Clients, Incident};
 
 use super::{MAX_OF_KIND, counted, neutralize_commands};
@@ -12,41 +12,41 @@ use super::{MAX_OF_KIND, counted, neutralize_commands};
 const REJECTION_LIFETIME: Duration = Duration::from_secs(3600);
 
 /// Returns a problem for each of the most recent reasons for rejecting clients.
-pub(super) fn rejections(clients: &Clients) -> Vec<Trouble> {
-    group_by_reason(clients.refusals())
+pub(super) fn rejections(clients: &Clients) -> Vec<Problem> {
+    group_by_reason(clients.rejections())
 }
 
-fn group_by_reason(mut rejections: Vec<Incident>) -> Vec<Trouble> {
+fn group_by_reason(mut rejections: Vec<Incident>) -> Vec<Problem> {
     rejections.retain(|rejection| rejection.last.elapsed() < REJECTION_LIFETIME);
 
     let mut problems = Vec::new();
     while problems.len() < MAX_OF_KIND
-        && let Some(Incident { peer, what, .. }) = rejections.first().cloned()
+        && let Some(Incident { peer, detail, .. }) = rejections.first().cloned()
     {
-        let alike: Vec<_> = rejections.extract_if(.., |rejection| rejection.what == what).collect();
+        let alike: Vec<_> = rejections.extract_if(.., |rejection| rejection.detail == detail).collect();
         let times = counted(alike.iter().map(|rejection| rejection.count).sum(), "time");
 
         let (text, cause) = match alike.len() {
-            1 => (format!("A client was refused {times}"), format!("It's {peer}: {what}")),
+            1 => (format!("A client was refused {times}"), format!("It's {peer}: {detail}")),
             clients => {
-                (format!("{clients} clients were refused {times}"), format!("The last was {peer}: {what}"))
+                (format!("{clients} clients were refused {times}"), format!("The last was {peer}: {detail}"))
             }
         };
         let cause = neutralize_commands(&cause);
-        problems.push(Trouble::new(Severity::Warning, text, About::Cluster).because(cause));
+        problems.push(Problem::new(Severity::Warning, text, About::Cluster).because(cause));
     }
     problems
 }
 
 /// Appends the sources of the most recent failed logins to a problem's cause. With `user`, only that user's
 /// logins are listed.
-pub(super) fn with_failed_logins(mut problem: Trouble, clients: &Clients, user: Option<&str>) -> Trouble {
+pub(super) fn with_failed_logins(mut problem: Problem, clients: &Clients, user: Option<&str>) -> Problem {
     let sources: Vec<_> = clients
         .failed_logins()
         .into_iter()
-        .filter(|login| user.is_none_or(|user| user == login.what))
+        .filter(|login| user.is_none_or(|user| user == login.detail))
         .take(MAX_OF_KIND)
-        .map(|Incident { peer, what, count, .. }| format!("{count} of {what} from {peer}"))
+        .map(|Incident { peer, detail, count, .. }| format!("{count} of {detail} from {peer}"))
         .collect();
 
     if !sources.is_empty()
@@ -70,7 +70,7 @@ mod tests {
     fn clients_that_were_refused_for_one_reason_are_one_trouble() {
         let refusal = |(peer, what): (&str, &str)| Incident {
             peer: peer.to_owned(),
-            what: what.to_owned(),
+            detail: what.to_owned(),
             count: 2,
             last: Instant::now(),
         };

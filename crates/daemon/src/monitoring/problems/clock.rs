@@ -1,6 +1,6 @@
 //! Warns of a system clock that has jumped ahead of the confirmed time.
 
-use strongroom_daemon_control::{Severity, Trouble};
+use strongroom_daemon_control::{Problem, Severity};
 use strongroom_model::SECONDS_PER_DAY;
 
 use crate::manager::ClusterManager;
@@ -10,7 +10,7 @@ use crate::manager::ClusterManager;
 const MIN_REPORTED_DAYS: u64 = 7;
 
 /// Returns a warning if the system clock is at least [`MIN_REPORTED_DAYS`] ahead of the confirmed time.
-pub(super) fn problem(manager: &ClusterManager) -> Option<Trouble> {
+pub(super) fn problem(manager: &ClusterManager) -> Option<Problem> {
     let days = manager.confirmed_time().lag() / SECONDS_PER_DAY;
     if days < MIN_REPORTED_DAYS {
         return None;
@@ -19,5 +19,5 @@ pub(super) fn problem(manager: &ClusterManager) -> Option<Trouble> {
     let text = format!("The clock is {days} days ahead of the last time that the daemon knows");
     let cause = "Keys and backups whose deletion is due stay until the daemon has run for 24 hours. Correct the \
                  clock, or run `strongroom clock confirm` if it's right";
-    Some(Trouble::of_daemon(Severity::Warning, text, cause))
+    Some(Problem::of_daemon(Severity::Warning, text, cause))
 }

@@ -1,7 +1,7 @@
 //! Collects the problems of a served cluster: its nodes, fault plan, users, calls and certificates.
 
-use strongroom_aws::ServiceTrouble;
-use strongroom_daemon_control::{About, Severity, Trouble};
+use strongroom_aws::ServiceProblem;
+use strongroom_daemon_control::{About, Problem, Severity};
 use strongroom_faults::Event;
 use strongroom_monitor::Moment;
 use strongroom_node::UserOverview;
@@ -21,8 +21,8 @@ use crate::manager::certificates::expiry;
 pub(super) fn problems(
     manager: &ClusterManager,
     service: &ClusterService,
-    api_problems: &[ServiceTrouble],
-) -> Vec<Trouble> {
+    api_problems: &[ServiceProblem],
+) -> Vec<Problem> {
     let mut problems = fault_and_call_problems(manager, service);
     problems.extend(rejections(&service.interceptor().clients));
     problems.extend(labels::object_collisions(service));
@@ -39,7 +39,7 @@ pub(super) fn problems(
     if service.allows_daemon_wide_faults() {
         let text = "Its clients can cause faults in the whole daemon".to_owned();
         let cause = "`up` had --daemon-wide-faults. The permission ends with the daemon";
-        problems.push(Trouble::new(Severity::Warning, text, About::Cluster).because(cause));
+        problems.push(Problem::new(Severity::Warning, text, About::Cluster).because(cause));
     }
 
     problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
@@ -48,10 +48,10 @@ pub(super) fn problems(
 
 /// Returns the problems of the nodes, the plan, the users and the calls, merged into one problem for each
 /// cause.
-fn fault_and_call_problems(manager: &ClusterManager, service: &ClusterService) -> Vec<Trouble> {
+fn fault_and_call_problems(manager: &ClusterManager, service: &ClusterService) -> Vec<Problem> {
     let nodes = Nodes { profile: service.cluster().read(Replica::profile), conditions: service.conditions() };
     let plan = service.interceptor().plan.read().clone();
-    let events = plan.as_ref().map(|plan| plan.lasting()).unwrap_or_default();
+    let events = plan.as_ref().map(|plan| plan.active_events()).unwrap_or_default();
     let mut locked = service.cluster().read(Replica::user_overview);
     locked.retain(UserOverview::is_locked);
     locked.truncate(MAX_OF_KIND);
@@ -70,11 +70,11 @@ fn fault_and_call_problems(manager: &ClusterManager, service: &ClusterService) -
     symptoms.extend(call_symptoms(service, &circumstances, &origin));
 
     // Report the plan itself only while no other problem mentions it.
-    if let Some(plan) = plan.filter(|plan| !plan.judge.plan().faults.is_empty())
+    if let Some(plan) = plan.filter(|plan| !plan.evaluator.plan().faults.is_empty())
         && !symptoms.iter().any(|symptom| matches!(symptom.cause, Some(Cause::PlanLine(_))))
         && !events.iter().any(|(event, _, cause)| is_reported(event, cause, &nodes))
     {
-        let problem = Trouble::new(Severity::Warning, "A fault plan is loaded".to_owned(), About::Plan);
+        let problem = Problem::new(Severity::Warning, "A fault plan is loaded".to_owned(), About::Plan);
         let problem = problem.because(format!("It comes from {origin}"));
         symptoms.push(Observation { cause: None, problem, since: Some(plan.loaded()) });
     }
@@ -97,7 +97,7 @@ fn event_symptom((event, start, cause): &(Event, Moment, String)) -> Option<Obse
         Event::Stop(_) | Event::Disconnect(_) => return None,
     };
 
-    let problem = Trouble::new(severity, text.to_owned(), About::Plan);
+    let problem = Problem::new(severity, text.to_owned(), About::Plan);
     Some(Observation { cause: Some(Cause::Stated(cause)), problem, since: Some(*start) })
 }
 
@@ -114,7 +114,7 @@ fn locked_user_symptom(service: &ClusterService, user: &UserOverview) -> Observa
     let advice = cluster.read(|state| state.unlock_advice(cluster.name(), user.role, &user.name));
 
     let about = About::User { name: name.to_owned(), role: user.role.to_string() };
-    let problem = Trouble::new(Severity::Bad, format!("The user {name} is locked"), about)
+    let problem = Problem::new(Severity::Bad, format!("The user {name} is locked"), about)
         .because(format!("Too many logins failed in a row; {advice}"));
     let problem = with_failed_logins(problem, &service.interceptor().clients, Some(name));
 

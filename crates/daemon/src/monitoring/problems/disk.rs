@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use strongroom_daemon_control::{Severity, Trouble};
+use strongroom_daemon_control::{Problem, Severity};
 
 use crate::monitoring::disk::Space;
 
@@ -13,7 +13,7 @@ const MIN_FREE_BYTES: u64 = 9 * MIB;
 
 /// Returns a problem if the disk that holds `path` is full or low on space. The threshold for low space is a
 /// tenth of the disk's size, but at least 16 MiB and at most 1 GiB.
-pub(super) fn problem(space: Space, path: &Path) -> Option<Trouble> {
+pub(super) fn problem(space: Space, path: &Path) -> Option<Problem> {
     let warning_threshold = (space.size / 10).clamp(16 * MIB, 1024 * MIB);
     let (severity, text) = if space.free < MIN_FREE_BYTES {
         (Severity::Bad, "The disk is full")
@@ -29,7 +29,7 @@ pub(super) fn problem(space: Space, path: &Path) -> Option<Trouble> {
         space.free / MIB,
         MIN_FREE_BYTES / MIB
     );
-    Some(Trouble::of_daemon(severity, text, cause))
+    Some(Problem::of_daemon(severity, text, cause))
 }
 
 #[cfg(test)]

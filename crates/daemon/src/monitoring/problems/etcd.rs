@@ -1,12 +1,12 @@
 //! Reports that this machine is cut off from etcd, or has stopped using it.
 
-use strongroom_daemon_control::{Severity, Trouble};
+use strongroom_daemon_control::{Problem, Severity};
 
 use super::with_start_time;
 use crate::manager::ClusterManager;
 
 /// Returns a problem for each reason why stores in etcd have stopped, and one more if etcd is unreachable.
-pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let Some(stores) = manager.stores() else { return Vec::new() };
 
     let mut stopped = stores.stopped_records();
@@ -21,12 +21,12 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     let mut problems = Vec::new();
     for (stores, reason) in stopped.into_groups() {
         let text = format!("The daemon has stopped serving {stores}");
-        problems.push(Trouble::of_daemon(Severity::Bad, text, reason));
+        problems.push(Problem::of_daemon(Severity::Bad, text, reason));
     }
 
     if let Some(node) = conditions.iter().find(|node| node.has_lost_etcd) {
         let hint = "Check etcd's members, and the network to them";
-        let problem = Trouble::of_daemon(Severity::Bad, Trouble::ETCD_UNREACHABLE, hint);
+        let problem = Problem::of_daemon(Severity::Bad, Problem::ETCD_UNREACHABLE, hint);
         problems.push(with_start_time(manager, problem, node.since));
     }
     problems

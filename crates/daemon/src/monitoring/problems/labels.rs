@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_daemon_control::{About, Severity, Trouble, ambiguous_label};
+use strongroom_daemon_control::{About, Problem, Severity, ambiguous_label};
 use strongroom_model::{AttributeType, ObjectClass, UserName, hex};
-use strongroom_monitor::short;
 use strongroom_node::NameCollision;
 use strongroom_node::state::Replica;
+use strongroom_text::abbreviate;
 
 use super::neutralize_commands;
 use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 
 /// Reports token labels that several clusters in the home directory's `client.toml` share.
-pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let configured: Vec<_> = manager.configured_clusters().map(|cluster| cluster.name).collect();
     let mut by_label = BTreeMap::<_, Vec<&str>>::new();
     for name in &configured {
@@ -23,12 +23,12 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     }
 
     let ambiguous = by_label.iter().filter_map(|(label, clusters)| ambiguous_label(label, clusters));
-    ambiguous.map(|(problem, hint)| Trouble::of_daemon(Severity::Warning, problem, hint)).collect()
+    ambiguous.map(|(problem, hint)| Problem::of_daemon(Severity::Warning, problem, hint)).collect()
 }
 
 /// Reports labels and IDs that refer to different objects of different users. The problem describes the first
 /// collision, and counts the rest.
-pub(super) fn object_collisions(service: &ClusterService) -> Option<Trouble> {
+pub(super) fn object_collisions(service: &ClusterService) -> Option<Problem> {
     let collisions = service.cluster().read(Replica::name_collisions);
     let NameCollision { attribute, name, class, owners } = collisions.first()?;
 
@@ -41,9 +41,9 @@ pub(super) fn object_collisions(service: &ClusterService) -> Option<Trouble> {
         _ => "objects",
     };
     let name = if *attribute == AttributeType::LABEL {
-        format!("label {:?}", neutralize_commands(&short(&String::from_utf8_lossy(name))))
+        format!("label {:?}", neutralize_commands(&abbreviate(&String::from_utf8_lossy(name))))
     } else {
-        format!("ID 0x{}", short(&hex(name)))
+        format!("ID 0x{}", abbreviate(&hex(name)))
     };
     let text = format!("{} have different {objects} with the {name}", owners.join(" and "));
 
@@ -53,5 +53,5 @@ pub(super) fn object_collisions(service: &ClusterService) -> Option<Trouble> {
     if collisions.len() > 1 {
         cause += &format!(". The cluster has {} such collisions", collisions.len());
     }
-    Some(Trouble::new(Severity::Warning, text, About::Cluster).because(cause))
+    Some(Problem::new(Severity::Warning, text, About::Cluster).because(cause))
 }

@@ -19,8 +19,8 @@ mod session_objects;
 
 use std::time::Duration;
 
-use strongroom_aws::ServiceTrouble;
-use strongroom_daemon_control::{About, ClusterTroubles, Severity, Trouble};
+use strongroom_aws::ServiceProblem;
+use strongroom_daemon_control::{About, ClusterProblems, Problem, Severity};
 use strongroom_monitor::Moment;
 use strongroom_text::CommandTarget;
 
@@ -36,21 +36,21 @@ const MAX_OF_KIND: usize = 5;
 
 /// Returns the daemon's own problems, followed by those of each cluster. Both the clusters and each list of
 /// problems are sorted with the most severe first.
-pub(super) fn problems(manager: &ClusterManager, consistency: &Consistency) -> Vec<ClusterTroubles> {
-    let api_problems: Vec<_> = manager.hosted_services().iter().flat_map(|api| api.troubles()).collect();
+pub(super) fn problems(manager: &ClusterManager, consistency: &Consistency) -> Vec<ClusterProblems> {
+    let api_problems: Vec<_> = manager.hosted_services().iter().flat_map(|api| api.problems()).collect();
     let services = manager.services();
     let unavailable = manager.unavailable_clusters();
 
     let mut entries = Vec::new();
     for service in services {
         let name = service.cluster().name().to_owned();
-        entries.push(ClusterTroubles { name, troubles: cluster::problems(manager, &service, &api_problems) });
+        entries.push(ClusterProblems { name, troubles: cluster::problems(manager, &service, &api_problems) });
     }
     for cluster in unavailable {
         let text = "The daemon can't serve the cluster".to_owned();
         let problem =
-            Trouble { cause: Some(cluster.problem), ..Trouble::new(Severity::Bad, text, About::Cluster) };
-        entries.push(ClusterTroubles { name: cluster.name, troubles: vec![problem] });
+            Problem { cause: Some(cluster.problem), ..Problem::new(Severity::Bad, text, About::Cluster) };
+        entries.push(ClusterProblems { name: cluster.name, troubles: vec![problem] });
     }
 
     for cluster in &mut entries {
@@ -59,7 +59,7 @@ pub(super) fn problems(manager: &ClusterManager, consistency: &Consistency) -> V
     entries.sort_by_cached_key(|cluster| (std::cmp::Reverse(cluster.severity()), cluster.name.clone()));
 
     let problems = daemon_problems(manager, consistency, &api_problems);
-    entries.insert(0, ClusterTroubles { name: ClusterTroubles::DAEMON.to_owned(), troubles: problems });
+    entries.insert(0, ClusterProblems { name: ClusterProblems::DAEMON.to_owned(), troubles: problems });
     entries
 }
 
@@ -67,8 +67,8 @@ pub(super) fn problems(manager: &ClusterManager, consistency: &Consistency) -> V
 fn daemon_problems(
     manager: &ClusterManager,
     consistency: &Consistency,
-    api_problems: &[ServiceTrouble],
-) -> Vec<Trouble> {
+    api_problems: &[ServiceProblem],
+) -> Vec<Problem> {
     // A full disk comes first, because it causes many of the other problems.
     let home = manager.home().path();
     let mut problems = Vec::from_iter(Space::query(home).and_then(|space| disk::problem(space, home)));
@@ -98,8 +98,8 @@ fn daemon_problems(
 }
 
 /// Adds the time at which a problem started.
-fn with_start_time(manager: &ClusterManager, problem: Trouble, moment: Option<Moment>) -> Trouble {
-    Trouble {
+fn with_start_time(manager: &ClusterManager, problem: Problem, moment: Option<Moment>) -> Problem {
+    Problem {
         since_ms: moment.map(|moment| manager.shared_state().clock.epoch().time(moment) as u64),
         ..problem
     }

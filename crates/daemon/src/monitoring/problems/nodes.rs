@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_daemon_control::{About, NodeState, Severity, Trouble};
+use strongroom_daemon_control::{About, NodeState, Problem, Severity};
 use strongroom_model::{NodeId, Profile};
 use strongroom_monitor::Moment;
 
@@ -32,7 +32,7 @@ impl Nodes {
 
         // During an outage, all nodes that are down are reported as part of that one problem.
         if let Some((text, hint)) = self.outage() {
-            let mut problem = Trouble::new(Severity::Bad, text.to_owned(), About::Nodes);
+            let mut problem = Problem::new(Severity::Bad, text.to_owned(), About::Nodes);
             let mut since = None;
             for down in groups.extract_if(.., |group| group.condition.state != NodeState::Running) {
                 add_sentence(&mut problem, &down.problem().text);
@@ -112,7 +112,7 @@ impl Group<'_> {
         node.state == self.condition.state && node.cause == self.condition.cause && has_same_faults
     }
 
-    fn problem(&self) -> Trouble {
+    fn problem(&self) -> Problem {
         let (last, others) = self.nodes.split_last().expect("a group has a node");
         let (severity, description) = match self.condition.state {
             NodeState::Running => (Severity::Warning, self.condition.faults.join(", and ")),
@@ -121,7 +121,7 @@ impl Group<'_> {
         };
 
         if others.is_empty() {
-            return Trouble::new(severity, format!("Node {} {description}", last.0), About::Node(*last));
+            return Problem::new(severity, format!("Node {} {description}", last.0), About::Node(*last));
         }
 
         let others: Vec<_> = others.iter().map(|node| node.0.to_string()).collect();
@@ -130,7 +130,7 @@ impl Group<'_> {
             Some(state) => format!("Nodes {numbers} are {state}"),
             None => format!("Each of nodes {numbers} {description}"),
         };
-        Trouble::new(severity, text, About::Nodes)
+        Problem::new(severity, text, About::Nodes)
     }
 }
 

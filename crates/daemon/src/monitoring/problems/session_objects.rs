@@ -1,6 +1,6 @@
 //! Warns when session objects pile up, as they do when an application never destroys them.
 
-use strongroom_daemon_control::{About, Severity, Trouble};
+use strongroom_daemon_control::{About, Problem, Severity};
 
 use super::counted;
 use crate::cluster::ClusterService;
@@ -12,7 +12,7 @@ const MIN_OBJECTS: usize = 1000;
 const MIN_OBJECTS_PER_SESSION: usize = 10;
 
 /// Returns a warning if the cluster's nodes on this machine hold suspiciously many session objects.
-pub(super) fn problem(service: &ClusterService) -> Option<Trouble> {
+pub(super) fn problem(service: &ClusterService) -> Option<Problem> {
     let mut objects = 0;
     let mut sessions = 0;
     for node in service.cluster().nodes() {
@@ -23,7 +23,7 @@ pub(super) fn problem(service: &ClusterService) -> Option<Trouble> {
     check_counts(objects, sessions)
 }
 
-fn check_counts(objects: usize, sessions: usize) -> Option<Trouble> {
+fn check_counts(objects: usize, sessions: usize) -> Option<Problem> {
     if objects < MIN_OBJECTS || objects < MIN_OBJECTS_PER_SESSION * sessions {
         return None;
     }
@@ -31,7 +31,7 @@ fn check_counts(objects: usize, sessions: usize) -> Option<Trouble> {
     let text = format!("The nodes hold {}", counted(objects as u64, "session object"));
     let cause =
         "An application may leak them: each stays until C_DestroyObject, or until its session is closed";
-    Some(Trouble::new(Severity::Warning, text, About::Cluster).because(cause))
+    Some(Problem::new(Severity::Warning, text, About::Cluster).because(cause))
 }
 
 #[cfg(test)]

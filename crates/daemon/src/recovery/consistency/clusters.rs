@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use strongroom_daemon_backups::Backups;
-use strongroom_daemon_control::{Part, Severity, Trouble};
+use strongroom_daemon_control::{Part, Problem, Severity};
 use strongroom_daemon_home::AwsApi;
 use strongroom_model::is_managed_cluster;
 
@@ -20,7 +20,7 @@ enum Mismatch {
 }
 
 /// Returns a warning for each cluster that doesn't match the API's records.
-pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     // List the clusters before and after reading the records, so that a cluster that opens or closes in
     // between isn't reported.
     let before = customer_certified_clusters(manager);
@@ -48,13 +48,13 @@ fn customer_certified_clusters(manager: &ClusterManager) -> Vec<String> {
     services.map(|service| service.cluster().name().to_owned()).collect()
 }
 
-fn describe_missing(name: &str, backups: &Backups) -> Trouble {
+fn describe_missing(name: &str, backups: &Backups) -> Problem {
     let text = format!("The cluster {name} of the CloudHSM API is missing");
     let restore = restore_command(&Part::Cluster(name.to_owned()), backups);
-    Trouble::of_daemon(Severity::Warning, text, format!("Its record has HSMs. {restore} brings it back"))
+    Problem::of_daemon(Severity::Warning, text, format!("Its record has HSMs. {restore} brings it back"))
 }
 
-fn describe_unrecorded(name: &str, api_has_records: bool, backups: &Backups) -> Trouble {
+fn describe_unrecorded(name: &str, api_has_records: bool, backups: &Backups) -> Problem {
     let part = Part::Api(AwsApi::CloudHsm);
     let can_restore_records = !api_has_records
         && backups.newest_with(&part).is_some_and(|info| info.clusters().any(|cluster| cluster == name));
@@ -67,7 +67,7 @@ fn describe_unrecorded(name: &str, api_has_records: bool, backups: &Backups) -> 
              delete --cluster {name}` deletes it after a last backup"
         )
     };
-    Trouble::of_daemon(
+    Problem::of_daemon(
         Severity::Warning,
         format!("The CloudHSM API has no record of the HSMs of {name}"),
         hint,

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use strongroom_daemon_control::{Part, Severity, Trouble};
+use strongroom_daemon_control::{Part, Problem, Severity};
 use strongroom_daemon_home::ListedFile;
 
 use crate::manager::ClusterManager;
@@ -13,7 +13,7 @@ use crate::manager::unavailable::{restore_command, restore_file_command, restore
 pub(super) const UNUSABLE_CA: &str = "A CA of the home directory can't be used";
 
 /// Reports stores, files and backups that have disappeared or are corrupt, and a rebuilt inventory.
-pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let mut problems = Vec::new();
 
     // Check the files before checking that the part is served. A move or a deletion removes the files last,
@@ -41,7 +41,7 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
              create`",
             manager.home().backups().display()
         );
-        problems.push(Trouble::of_daemon(Severity::Warning, "Backups have disappeared", hint));
+        problems.push(Problem::of_daemon(Severity::Warning, "Backups have disappeared", hint));
     }
 
     if inventory.is_rebuilt {
@@ -50,7 +50,7 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
              has. Check that all clusters are there, then run `strongroom backup create`",
             manager.inventory().path().display()
         );
-        problems.push(Trouble::of_daemon(Severity::Warning, "The inventory was missing or damaged", hint));
+        problems.push(Problem::of_daemon(Severity::Warning, "The inventory was missing or damaged", hint));
     }
     problems
 }
@@ -63,17 +63,17 @@ fn is_served_locally(manager: &ClusterManager, part: &Part) -> bool {
     }
 }
 
-fn describe_detached_store(part: &Part, file: &Path) -> Trouble {
+fn describe_detached_store(part: &Part, file: &Path) -> Problem {
     let state = if file.exists() { "was replaced" } else { "has disappeared" };
     let hint = format!(
         "{} isn't the file that the daemon has opened, so the daemon serves the data from memory, and refuses \
          changes. Run `strongroom backup create` now, then restart the daemon, and follow its advice",
         file.display()
     );
-    Trouble::of_daemon(Severity::Bad, format!("The store of {part} {state}"), hint)
+    Problem::of_daemon(Severity::Bad, format!("The store of {part} {state}"), hint)
 }
 
-fn describe_lost_file(manager: &ClusterManager, file: ListedFile, loss: Loss) -> Trouble {
+fn describe_lost_file(manager: &ClusterManager, file: ListedFile, loss: Loss) -> Problem {
     let (state, detail) = match loss {
         Loss::Missing => ("missing", None),
         Loss::Corrupt => ("damaged", describe_corruption(file, manager.home())),
@@ -109,14 +109,14 @@ fn describe_lost_file(manager: &ClusterManager, file: ListedFile, loss: Loss) ->
     };
     let hint = restore_or_give_up(&Part::Files, &restore);
     let cause = format!("{} is {state}{detail}. {what_works}. {hint}", file.path(manager.home()).display());
-    Trouble::of_daemon(Severity::Warning, text, cause)
+    Problem::of_daemon(Severity::Warning, text, cause)
 }
 
-fn describe_lost_twin(manager: &ClusterManager, cluster: &str, file: &Path) -> Trouble {
+fn describe_lost_twin(manager: &ClusterManager, cluster: &str, file: &Path) -> Problem {
     let hint = format!(
         "{} is missing or damaged. {} restores it, and so does the cluster's `up` line",
         file.display(),
         restore_file_command(twin_name(manager.home(), file).unwrap_or_default(), manager.backups())
     );
-    Trouble::of_daemon(Severity::Warning, format!("The file of the twin {cluster} can't be used"), hint)
+    Problem::of_daemon(Severity::Warning, format!("The file of the twin {cluster} can't be used"), hint)
 }

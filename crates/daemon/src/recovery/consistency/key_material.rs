@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use strongroom_aws::{HostedService, KeyMaterial, MaterialVersion};
-use strongroom_daemon_control::{Part, Severity, Trouble};
+use strongroom_daemon_control::{Part, Problem, Severity};
 use strongroom_daemon_home::AwsApi;
 use strongroom_model::{AttributeType, ObjectClass, Value};
 
@@ -25,7 +25,7 @@ const MAX_LABEL: usize = 256;
 #[derive(Default)]
 pub(super) struct Comparison {
     /// The problems from the last comparison, and when they expire.
-    cache: Mutex<Option<(Vec<Trouble>, Instant)>>,
+    cache: Mutex<Option<(Vec<Problem>, Instant)>>,
 }
 
 /// Which versions of its material a key has lost.
@@ -62,7 +62,7 @@ impl Loss {
 
 impl Comparison {
     /// Reports keys whose material is missing, and material that no record refers to.
-    pub(super) fn problems(&self, manager: &ClusterManager) -> Vec<Trouble> {
+    pub(super) fn problems(&self, manager: &ClusterManager) -> Vec<Problem> {
         let mut cache = self.cache.lock();
         if let Some((problems, expiry)) = &*cache
             && Instant::now() < *expiry
@@ -89,7 +89,7 @@ fn find_missing_material(
     manager: &ClusterManager,
     api: &dyn HostedService,
     needed: Vec<KeyMaterial>,
-) -> Vec<Trouble> {
+) -> Vec<Problem> {
     let mut keys_by_cluster = HashMap::new();
     let mut missing = HashSet::new();
     for material in needed {
@@ -122,7 +122,7 @@ fn find_missing_material(
     by_loss.into_iter().map(|((cluster, loss), arns)| describe(manager, &cluster, loss, &arns)).collect()
 }
 
-fn describe(manager: &ClusterManager, cluster: &str, loss: Loss, arns: &[String]) -> Trouble {
+fn describe(manager: &ClusterManager, cluster: &str, loss: Loss, arns: &[String]) -> Problem {
     let (severity, what, last_resort) = match loss {
         Loss::All => (
             Severity::Bad,
@@ -154,7 +154,7 @@ fn describe(manager: &ClusterManager, cluster: &str, loss: Loss, arns: &[String]
     let more = if arns.len() > MAX_NAMED { " and more" } else { "" };
     let hint = hint(manager, cluster);
     let cause = format!("That affects {named}{more}. {hint}. If no backup has the material, {last_resort}");
-    Trouble::of_daemon(severity, text, cause)
+    Problem::of_daemon(severity, text, cause)
 }
 
 /// Explains how to get the key material of a cluster back from a backup.
@@ -174,7 +174,7 @@ fn hint(manager: &ClusterManager, cluster: &str) -> String {
 }
 
 /// Warns if a service's cluster has keys, although no record of the service refers to that cluster.
-fn find_missing_records(manager: &ClusterManager, service: &dyn HostedService) -> Option<Trouble> {
+fn find_missing_records(manager: &ClusterManager, service: &dyn HostedService) -> Option<Problem> {
     let cluster = service.unused_cluster()?;
     let part = Part::Api(AwsApi::of_cluster(cluster)?);
     if manager.status_of(cluster)?.objects == 0 {
@@ -186,7 +186,7 @@ fn find_missing_records(manager: &ClusterManager, service: &dyn HostedService) -
     let hint = format!(
         "They stay there, but nobody can use them. {restore} brings back the records, if that backup has any"
     );
-    Some(Trouble::of_daemon(Severity::Warning, text, hint))
+    Some(Problem::of_daemon(Severity::Warning, text, hint))
 }
 
 /// Returns the label and the ID of each secret and private key in a cluster. Each key is also listed with an

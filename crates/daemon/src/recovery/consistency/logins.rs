@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use strongroom_crypto::digest::digest;
 use strongroom_crypto::password;
-use strongroom_daemon_control::{Part, Severity, Trouble};
+use strongroom_daemon_control::{Part, Problem, Severity};
 use strongroom_daemon_home::SavedPasswords;
 use strongroom_model::{Hash, Role, UserName};
 
@@ -43,7 +43,7 @@ enum Verdict {
 
 impl Verifier {
     /// Returns a problem for each password that no longer works.
-    pub(super) fn problems(&self, manager: &ClusterManager) -> Vec<Trouble> {
+    pub(super) fn problems(&self, manager: &ClusterManager) -> Vec<Problem> {
         let mut results = self.results.lock();
         let earlier = std::mem::take(&mut *results);
         let mut round =
@@ -57,7 +57,7 @@ impl Verifier {
 }
 
 impl Round<'_> {
-    fn check_key_stores(&mut self) -> Vec<Trouble> {
+    fn check_key_stores(&mut self) -> Vec<Problem> {
         let mut problems = Vec::new();
         for login in self.manager.hosted_services().iter().flat_map(|service| service.key_store_logins()) {
             let Ok(user) = login.user.parse() else { continue };
@@ -74,12 +74,12 @@ impl Round<'_> {
                  with that password, and ConnectCustomKeyStore"
             );
             let text = format!("The key store {} can't log in", login.store);
-            problems.push(Trouble::of_daemon(Severity::Bad, text, hint));
+            problems.push(Problem::of_daemon(Severity::Bad, text, hint));
         }
         problems
     }
 
-    fn check_xks_proxy(&mut self) -> Option<Trouble> {
+    fn check_xks_proxy(&mut self) -> Option<Problem> {
         let manager = self.manager;
         let (cluster, user, password) = manager.configured.get()?.xks_login.as_ref()?;
         let exists = manager.served(cluster).is_some()
@@ -96,10 +96,10 @@ impl Round<'_> {
             "{problem}, or correct [xks] in {} and restart the daemon",
             manager.config_file.display()
         );
-        Some(Trouble::of_daemon(Severity::Warning, "The XKS proxy can't log in", hint))
+        Some(Problem::of_daemon(Severity::Warning, "The XKS proxy can't log in", hint))
     }
 
-    fn check_saved_passwords(&mut self) -> Vec<Trouble> {
+    fn check_saved_passwords(&mut self) -> Vec<Problem> {
         let home = self.manager.home();
         let mut problems = Vec::new();
         for (cluster, secrets) in SavedPasswords::read(home).clusters() {
@@ -113,7 +113,7 @@ impl Round<'_> {
                         "The next command that uses it fails, and removes it. Correct or delete it in {}",
                         home.secrets().display()
                     );
-                    problems.push(Trouble::of_daemon(Severity::Warning, text, hint));
+                    problems.push(Problem::of_daemon(Severity::Warning, text, hint));
                 }
             }
         }

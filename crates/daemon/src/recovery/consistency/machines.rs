@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_cluster::Cluster;
-use strongroom_daemon_control::{Severity, Trouble};
+use strongroom_daemon_control::{Problem, Severity};
 use strongroom_daemon_home::AwsApi;
 use strongroom_daemon_machines::{Layout, SharedStores};
 use strongroom_store::etcd::DaemonId;
@@ -11,7 +11,7 @@ use strongroom_store::etcd::DaemonId;
 use crate::manager::ClusterManager;
 
 /// Reports clusters whose names conflict across machines, and clusters that depend on a single machine.
-pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let Some(stores) = manager.stores() else { return Vec::new() };
     let others = manager.other_machines(&stores);
     let layout = stores.layout();
@@ -32,7 +32,7 @@ fn name_conflict(
     stores: &SharedStores,
     layout: &Layout,
     others: &BTreeSet<DaemonId>,
-) -> Option<Trouble> {
+) -> Option<Problem> {
     let name = cluster.name();
     let here = if cluster.is_shared() { "etcd" } else { "its home directory" };
     let elsewhere = match layout.with_local_cluster(name, others).first() {
@@ -48,11 +48,11 @@ fn name_conflict(
         "This machine serves the one in {here}, but {elsewhere}, with other keys. Delete one of them. Its last \
          backup can be restored under another name"
     );
-    Some(Trouble::of_daemon(Severity::Warning, Trouble::name_conflict_text(name), cause))
+    Some(Problem::of_daemon(Severity::Warning, Problem::name_conflict_text(name), cause))
 }
 
 /// Warns if all nodes of a cluster in etcd are on one machine, although the installation has several.
-fn on_one_machine(cluster: &Cluster) -> Option<Trouble> {
+fn on_one_machine(cluster: &Cluster) -> Option<Problem> {
     let name = cluster.name();
     // The APIs place the nodes of their clusters themselves, and no application uses a hidden cluster.
     if !cluster.is_shared() || cluster.is_hidden() || AwsApi::of_cluster(name).is_some() {
@@ -70,5 +70,5 @@ fn on_one_machine(cluster: &Cluster) -> Option<Trouble> {
     let text = format!("All nodes of cluster {name} are on one machine");
     let cause =
         format!("The cluster stops with that machine. Run `strongroom node add --cluster {name}` {place}");
-    Some(Trouble::of_daemon(Severity::Warning, text, cause))
+    Some(Problem::of_daemon(Severity::Warning, text, cause))
 }

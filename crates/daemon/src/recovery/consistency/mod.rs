@@ -12,7 +12,7 @@ mod logins;
 mod machines;
 mod root_keys;
 
-use strongroom_daemon_control::Trouble;
+use strongroom_daemon_control::Problem;
 
 use crate::manager::ClusterManager;
 
@@ -25,7 +25,7 @@ pub(crate) struct Consistency {
 
 impl Consistency {
     /// Returns all inconsistencies.
-    pub(crate) fn problems(&self, manager: &ClusterManager) -> Vec<Trouble> {
+    pub(crate) fn problems(&self, manager: &ClusterManager) -> Vec<Problem> {
         let mut problems = root_keys::problems(manager);
         problems.extend(inventory::problems(manager));
         problems.extend(clusters::problems(manager));

@@ -3,7 +3,7 @@
 use std::fs;
 
 use strongroom_daemon_backups::OutdatedKeysError;
-use strongroom_daemon_control::{Severity, Trouble};
+use strongroom_daemon_control::{Problem, Severity};
 use strongroom_daemon_home::{Home, KeyFile};
 
 use super::inventory::UNUSABLE_CA;
@@ -13,11 +13,11 @@ use crate::manager::quarantine::are_keys_linked;
 const KEYS_WITH_DATA: &str = "Root keys are still stored with the data";
 
 /// Returns the problems of the root keys. A wrong `root.key` is reported alone.
-pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
+pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let mut problems = Vec::new();
     match manager.changed_key() {
         Some((KeyFile::Root, error)) => {
-            return vec![Trouble::of_daemon(Severity::Bad, "root.key is wrong", error)];
+            return vec![Problem::of_daemon(Severity::Bad, "root.key is wrong", error)];
         }
         Some((KeyFile::Maker, error)) => {
             let text = "maker.key is wrong, so the daemon makes no backups";
@@ -25,14 +25,14 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
                 "{error}. If no copy is left, `strongroom root-keys rotate` makes new keys, which can't decrypt the \
                  existing backups"
             );
-            problems.push(Trouble::of_daemon(Severity::Bad, text, cause));
+            problems.push(Problem::of_daemon(Severity::Bad, text, cause));
         }
         None => {}
     }
 
     if manager.has_outdated_keys() {
         let text = "This machine's root keys are outdated";
-        problems.push(Trouble::of_daemon(Severity::Bad, text, OutdatedKeysError));
+        problems.push(Problem::of_daemon(Severity::Bad, text, OutdatedKeysError));
     } else {
         problems.extend(unreadable_backups(manager));
     }
@@ -40,13 +40,13 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Trouble> {
     problems.extend(copies_of_linked_keys(manager));
     problems.extend(copies_of_external_keys(manager));
     if let Some(error) = manager.authority_error() {
-        problems.push(Trouble::of_daemon(Severity::Warning, UNUSABLE_CA, error));
+        problems.push(Problem::of_daemon(Severity::Warning, UNUSABLE_CA, error));
     }
     problems
 }
 
 /// Warns of backups that are encrypted under root keys which the daemon doesn't have.
-fn unreadable_backups(manager: &ClusterManager) -> Option<Trouble> {
+fn unreadable_backups(manager: &ClusterManager) -> Option<Problem> {
     let (count, next) = manager.backups().under_other_keys();
     let text = match count {
         0 => return None,
@@ -59,11 +59,11 @@ fn unreadable_backups(manager: &ClusterManager) -> Option<Trouble> {
         "If keyring.json was lost, `strongroom backup restore {source} --only files` brings the former keys back from a \
          later backup. If the keys are lost, delete the backups that `strongroom backup verify` refuses"
     );
-    Some(Trouble::of_daemon(Severity::Warning, text, hint))
+    Some(Problem::of_daemon(Severity::Warning, text, hint))
 }
 
 /// Warns if key files remain in the home directory, although the root keys come from an external source.
-fn copies_of_external_keys(manager: &ClusterManager) -> Option<Trouble> {
+fn copies_of_external_keys(manager: &ClusterManager) -> Option<Problem> {
     let source = manager.key_source();
     let home = manager.home();
     if !source.is_external() || !(home.root_key().exists() || home.maker_key().exists()) {
@@ -74,12 +74,12 @@ fn copies_of_external_keys(manager: &ClusterManager) -> Option<Trouble> {
         "The keys come from {source}. Delete root.key and maker.key in {} and in its subdirectory `replaced`",
         home.path().display()
     );
-    Some(Trouble::of_daemon(Severity::Warning, KEYS_WITH_DATA, hint))
+    Some(Problem::of_daemon(Severity::Warning, KEYS_WITH_DATA, hint))
 }
 
 /// Warns if a quarantine has copies of root keys that the home directory only links to. Earlier versions of
 /// the daemon made such copies.
-fn copies_of_linked_keys(manager: &ClusterManager) -> Option<Trouble> {
+fn copies_of_linked_keys(manager: &ClusterManager) -> Option<Problem> {
     let home = manager.home();
     if !are_keys_linked(home, &manager.keys()) {
         return None;
@@ -92,5 +92,5 @@ fn copies_of_linked_keys(manager: &ClusterManager) -> Option<Trouble> {
         "root.key is a link, but {} has copies of root.key and maker.key. Move them away",
         copy.path().display()
     );
-    Some(Trouble::of_daemon(Severity::Warning, KEYS_WITH_DATA, hint))
+    Some(Problem::of_daemon(Severity::Warning, KEYS_WITH_DATA, hint))
 }

@@ -18,8 +18,8 @@ impl Planner<'_> {
             let name = &step.options.name;
             // A clone gets no saved passwords, unless they have to replace those of an earlier cluster with
             // its name.
-            if (step.options.is_in_place || existing.of(name).is_some())
-                && let Some(secrets) = backup.of(&self.archive.clusters[step.index].name)
+            if (step.options.is_in_place || existing.get(name).is_some())
+                && let Some(secrets) = backup.get(&self.archive.clusters[step.index].name)
             {
                 restored.set(name, secrets.clone());
             }
@@ -64,14 +64,14 @@ fn merge(
     is_right: impl Fn(&str, Role, &UserSecret) -> bool,
 ) -> SavedPasswords {
     for (cluster, secrets) in backup.clusters() {
-        let Some(known) = existing.of(cluster).cloned() else {
+        let Some(known) = existing.get(cluster).cloned() else {
             existing.set(cluster, secrets.clone());
             continue;
         };
         for (role, user) in secrets.users() {
             let is_known = known.users().any(|other| other == (role, user));
             if !is_known && is_right(cluster, role, user) {
-                existing.note(cluster, role, user.clone());
+                existing.save_password(cluster, role, user.clone());
             }
         }
     }
@@ -90,7 +90,7 @@ mod tests {
                 password: (*password).to_owned(),
                 is_unseen: false,
             };
-            all.note(cluster, Role::CryptoUser, user);
+            all.save_password(cluster, Role::CryptoUser, user);
         }
         all
     }

@@ -57,16 +57,16 @@ pub(super) fn filter_daemon_config(file: &Blob) -> Filtered {
 pub(super) fn filter_client_config(content: &Blob, clusters: &[String], sockets: &Path) -> Filtered {
     let Ok(mut file) = ClientFile::parse(content) else { return Filtered::unparsable() };
     let mut withheld: Vec<_> =
-        file.remove_other_keys().iter().map(|key| strongroom_monitor::short(key)).collect();
+        file.remove_other_keys().iter().map(|key| strongroom_text::abbreviate(key)).collect();
     let names = file.slots();
 
     // Find the socket directories of the backed-up home directory. The table of a deleted cluster, which
     // stays in the file to keep the slots in place, names them too, and needs no warning.
     let in_archive = names.iter().enumerate().filter(|(_, name)| clusters.contains(name));
-    let previous: Vec<_> = in_archive.flat_map(|(slot, _)| file.socket_folders(slot)).collect();
+    let previous: Vec<_> = in_archive.flat_map(|(slot, _)| file.socket_directories(slot)).collect();
 
     for (slot, name) in names.iter().enumerate() {
-        let directories = file.socket_folders(slot);
+        let directories = file.socket_directories(slot);
         if directories.is_empty() || directories.iter().any(|directory| directory != sockets) {
             let is_local = directories.iter().all(|directory| previous.contains(directory));
             keep(is_local, &format!("nodes of {name}"), &mut withheld);
@@ -105,7 +105,7 @@ pub(super) fn add_withheld(content: &Blob, backup: &Blob) -> Option<(Blob, Vec<S
             let is_from_command = backup.has_own_anchor(backup_slot) && SHARED_KEYS.contains(&key.as_str());
             if !present.contains_key(&key) && !is_harmless_for_clients(&key, &value) && !is_from_command {
                 file.copy_setting(slot, &key, &backup, backup_slot);
-                added.push(strongroom_monitor::short(&format!("{key} of {name}")));
+                added.push(strongroom_text::abbreviate(&format!("{key} of {name}")));
             }
         }
     }
@@ -152,7 +152,7 @@ fn is_harmless_for_clients(key: &str, value: &serde_json::Value) -> bool {
 /// Returns `is_harmless`, and adds the name of a setting that isn't harmless to `withheld`.
 fn keep(is_harmless: bool, name: &str, withheld: &mut Vec<String>) -> bool {
     if !is_harmless {
-        withheld.push(strongroom_monitor::short(name));
+        withheld.push(strongroom_text::abbreviate(name));
     }
     is_harmless
 }

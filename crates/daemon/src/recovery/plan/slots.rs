@@ -41,7 +41,7 @@ pub(super) fn merge(
         if let Some(before) = existing.slot_of(name).or(backup.slot_of(name))
             && before != slot
         {
-            let name = strongroom_monitor::short(name);
+            let name = strongroom_text::abbreviate(name);
             warnings.push(format!("Cluster {name} moves from slot {before} to slot {slot}"));
         }
     }

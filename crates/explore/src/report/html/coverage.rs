@@ -1,8 +1,10 @@
 //! Renders the coverage section: the functions and mechanisms that the command uses, and which were never
 //! tried.
 
+use strongroom_text::format::pluralize;
+
 use super::markup::{code, render_each};
-use crate::report::{Coverage, Usage, count};
+use crate::report::{Coverage, Usage};
 
 /// Returns the section's content, or the empty string if the command used no function and no mechanism.
 pub(super) fn coverage(coverage: &Coverage) -> String {
@@ -15,7 +17,7 @@ pub(super) fn coverage(coverage: &Coverage) -> String {
         0 => String::new(),
         number => format!(
             "<div class=\"card\"><details><summary>{} that the command never calls</summary><ul class=\"inline\">{}</ul></details></div>",
-            count(number, "function"),
+            pluralize(number, "function"),
             render_each(unused_functions, |name| format!("<li>{}</li>", code(name))),
         ),
     };
@@ -23,8 +25,8 @@ pub(super) fn coverage(coverage: &Coverage) -> String {
     format!(
         "<p class=\"quiet\">The command uses {} and {}. This report says nothing about code that the command doesn't run.</p>\n\
          <div class=\"pair\"><div>{}</div><div>{}{unused}</div></div>\n",
-        count(functions.len(), "function"),
-        count(mechanisms.len(), "mechanism"),
+        pluralize(functions.len(), "function"),
+        pluralize(mechanisms.len(), "mechanism"),
         usage_table("Function", functions),
         usage_table("Mechanism", mechanisms),
     )

@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 
 use regex::Regex;
+use strongroom_text::format::pluralize;
 
 use super::markup::{
     Escaped, chip, code, color_class, copyable, render_each, result_meaning, run_link, to_sentence,
@@ -11,7 +12,7 @@ use super::run::{description_items, evidence};
 use crate::findings::fixes::guide_section;
 use crate::report::phrases::{UNCONFIRMED, reason_or_meaning};
 use crate::report::run_status::{RunEntry, RunStatus};
-use crate::report::{Finding, Report, count};
+use crate::report::{Finding, Report};
 
 /// The maximum number of further runs that a card lists openly. A longer list is collapsed.
 const MAX_LISTED_RUNS: usize = 8;
@@ -35,7 +36,7 @@ fn overview_item(finding: &Finding, number: usize) -> String {
         Escaped(&finding.name),
         chip(finding.result, RunStatus::for_finding(finding)),
         Escaped(reason_or_meaning(&finding.headline, finding.result)),
-        count(finding.runs.len(), "run"),
+        pluralize(finding.runs.len(), "run"),
     )
 }
 

@@ -1,5 +1,7 @@
 //! Renders the details of one run, for the card of a finding or for the panel that a table cell opens.
 
+use strongroom_text::format::{human_duration, pluralize};
+
 use super::markup::{
     Escaped, bullet_list, chip, code, color_class, copyable, mechanism_and_key, render_each, result_meaning,
     small, to_sentence,
@@ -8,7 +10,7 @@ use super::output::{comparison, plain_output};
 use crate::recording::is_failure;
 use crate::report::phrases::fault_clause;
 use crate::report::run_status::{RunEntry, RunStatus};
-use crate::report::{CallSummary, Report, Run, count, duration};
+use crate::report::{CallSummary, Report, Run};
 use crate::{Plan, RunResult, Stack};
 
 /// The number of bytes that all panels together may spend on output and calls. Once the limit is reached,
@@ -43,7 +45,7 @@ pub(super) fn panels(report: &Report, runs: &[RunEntry]) -> String {
 /// Returns the items of a `<dl>` element that describe the injected fault and its outcome.
 pub(super) fn description_items(run: &Run, reason: &str) -> String {
     let plan = &run.plan;
-    let tests = render_each(run.failed_tests, |tests| format!(", with {}", count(tests, "failed test")));
+    let tests = render_each(run.failed_tests, |tests| format!(", with {}", pluralize(tests, "failed test")));
     let reason = if reason.is_empty() { String::new() } else { format!("<p><b>{}</b></p>", Escaped(reason)) };
 
     format!(
@@ -56,8 +58,8 @@ pub(super) fn description_items(run: &Run, reason: &str) -> String {
         fault = Escaped(&to_sentence(&fault_clause(plan))),
         differences = bullet_list(&run.detail.differences),
         end = describe_exit(run),
-        time = duration(run.seconds),
-        calls = count(run.calls, "call"),
+        time = human_duration(run.seconds),
+        calls = pluralize(run.calls, "call"),
         caller = stack_item("Called in", &run.detail.stack),
         crash = stack_item("Crashed in", &run.detail.crash_stack),
     )
@@ -158,7 +160,7 @@ fn call_table(calls: &[CallSummary]) -> String {
         if omitted > 0 {
             rows += &format!(
                 "<tr><td></td><td colspan=\"2\" class=\"quiet\">… {}</td></tr>",
-                count(omitted, "call")
+                pluralize(omitted, "call")
             );
         }
         rows += &call_row(call);

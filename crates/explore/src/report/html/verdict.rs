@@ -1,8 +1,10 @@
 //! Renders the top of the page: the overall verdict, and the totals behind it.
 
+use strongroom_text::format::{human_duration, pluralize};
+
 use super::markup::{Escaped, code, color_class, render_each, to_sentence};
+use crate::report::Report;
 use crate::report::run_status::{RunEntry, RunStatus, count_by_status};
-use crate::report::{Report, count, duration};
 
 /// Returns the card with the verdict, a description of the exploration, and a bar chart of the results.
 pub(super) fn verdict(report: &Report, runs: &[RunEntry]) -> String {
@@ -24,11 +26,11 @@ pub(super) fn verdict(report: &Report, runs: &[RunEntry]) -> String {
          {incomplete}{bar}</section>\n",
         command = server + &code(&report.command),
         headline = Escaped(&headline),
-        time = duration(baseline.seconds),
-        calls = count(baseline.calls, "call"),
+        time = human_duration(baseline.seconds),
+        calls = pluralize(baseline.calls, "call"),
         varies = if baseline.same_calls { "" } else { ", but not the same ones each time" },
-        times = count(runs.len(), "time"),
-        total = duration(report.seconds),
+        times = pluralize(runs.len(), "time"),
+        total = human_duration(report.seconds),
         remarks = remarks_link(report),
         bar = bar_chart(report, runs),
     )
@@ -39,7 +41,7 @@ fn remarks_link(report: &Report) -> String {
     let mut parts = Vec::new();
     for (number, noun) in [(report.hint_details.len(), "hint"), (report.notes.len(), "note")] {
         if number > 0 {
-            parts.push(count(number, noun));
+            parts.push(pluralize(number, noun));
         }
     }
 
@@ -68,16 +70,16 @@ fn failure_headline(report: &Report, runs: &[RunEntry]) -> Option<String> {
         let noun = if count_findings(report, RunStatus::Known) > 0 { "new finding" } else { "finding" };
         return Some(format!(
             "{}: the command mishandles an {} failure in {} of {}.",
-            count(new, noun),
+            pluralize(new, noun),
             report.service_name(),
             count_runs(runs, RunStatus::New),
-            count(runs.len(), "run"),
+            pluralize(runs.len(), "run"),
         ));
     }
 
     let hints = report.hint_details.iter().filter(|hint| hint.fails).count();
     if hints > 0 {
-        return Some(format!("{}, which --fail-on-hints doesn't allow.", count(hints, "new hint")));
+        return Some(format!("{}, which --fail-on-hints doesn't allow.", pluralize(hints, "new hint")));
     }
     None
 }
@@ -91,12 +93,12 @@ fn warning_headline(report: &Report, runs: &[RunEntry]) -> Option<String> {
 
     let unconfirmed = count_findings(report, RunStatus::Unconfirmed);
     if unconfirmed > 0 {
-        let possible = count(unconfirmed, "possible finding");
+        let possible = pluralize(unconfirmed, "possible finding");
         return Some(format!("{possible}: the exploration ended before it could confirm that."));
     }
 
     let no_findings = no_findings_phrase(report);
-    let reached = count(runs.len() - not_reached, "run");
+    let reached = pluralize(runs.len() - not_reached, "run");
     if !report.complete {
         return Some(format!("{no_findings} in {reached} so far, but the exploration is incomplete."));
     }
@@ -104,21 +106,21 @@ fn warning_headline(report: &Report, runs: &[RunEntry]) -> Option<String> {
         return Some(format!("{no_findings} in {reached}. {unreached}"));
     }
     if not_reached > 0 {
-        return Some(format!("{no_findings} in {reached}. Not tried: {}.", count(not_reached, "plan")));
+        return Some(format!("{no_findings} in {reached}. Not tried: {}.", pluralize(not_reached, "plan")));
     }
     None
 }
 
 fn success_headline(report: &Report, runs: &[RunEntry]) -> String {
     let no_findings = no_findings_phrase(report);
-    let all_runs = count(runs.len(), "run");
+    let all_runs = pluralize(runs.len(), "run");
     let service = report.service_name();
     let known = count_findings(report, RunStatus::Known);
 
     if known > 0 {
         format!(
             "{no_findings} in {all_runs} with an {service} failure, besides {}.",
-            count(known, "known one")
+            pluralize(known, "known one")
         )
     } else if count_runs(runs, RunStatus::Dismissed) > 0 {
         format!("{no_findings} in {all_runs} with an {service} failure.")

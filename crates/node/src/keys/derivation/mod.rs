@@ -8,10 +8,10 @@ mod plans;
 
 use std::sync::Arc;
 
-use strongroom_crypto::{self as crypto, Derived, Key, Wanted};
+use strongroom_crypto::{self as crypto, DerivationRequest, Derived, Key};
 use strongroom_model::{
-    Algorithm, AttributeType as A, Attributes, Blob, Error, Handle, KeyTerms, KeyType, Mechanism,
-    ObjectClass, Params, Result, ReturnCode, Value, ck,
+    Algorithm, AttributeType as A, Attributes, Blob, Error, Handle, KeyAcl, KeyType, Mechanism, ObjectClass,
+    Params, Result, ReturnCode, Value, ck,
 };
 use strongroom_wire::Response;
 
@@ -86,10 +86,10 @@ impl Caller<'_> {
         }
 
         let mut infos = self.store_all(objects)?;
-        if infos.len() == 1 && derived.written.is_empty() {
+        if infos.len() == 1 && derived.output.is_empty() {
             return Ok(Response::Object(infos.remove(0)));
         }
-        Ok(Response::Derived { keys: infos, written: derived.written })
+        Ok(Response::Derived { keys: infos, written: derived.output })
     }
 
     fn authorize_derivation(&self, handle: Handle, mechanism: &Mechanism) -> Result<AuthorizedKey> {
@@ -212,10 +212,10 @@ impl Derivation<'_> {
 
     /// Returns the ACL that the derived objects inherit from the quorum-protected base keys. All such base
     /// keys must have the same owner and the same ACL.
-    fn inherited_acl(&self, plans: &[Plan]) -> Result<KeyTerms> {
+    fn inherited_acl(&self, plans: &[Plan]) -> Result<KeyAcl> {
         let mut protected = self.bases.iter().filter(|base| base.is_quorum_protected());
-        let Some(first) = protected.next() else { return Ok(KeyTerms::default()) };
-        if protected.any(|other| other.terms != first.terms || other.owner != first.owner) {
+        let Some(first) = protected.next() else { return Ok(KeyAcl::default()) };
+        if protected.any(|other| other.acl != first.acl || other.owner != first.owner) {
             return Err(Error::new(
                 ReturnCode::ACTION_PROHIBITED,
                 "the base keys have different quorum values or users: use keys with the same ones",
@@ -244,7 +244,8 @@ impl Derivation<'_> {
         };
 
         let readable: Vec<_> = self.bases.iter().map(|base| is_value_readable(base)).collect();
-        let request = Wanted { len, others: other_keys, further: additional_lens, readable: &readable };
+        let request =
+            DerivationRequest { len, other_keys, additional_key_lens: additional_lens, readable: &readable };
         let derived = crypto::derive_all(base_key, self.mechanism, &request)?;
         if derived.keys.len() != plans.len() {
             return Err(ReturnCode::GENERAL_ERROR.into());

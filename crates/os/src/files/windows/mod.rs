@@ -30,8 +30,8 @@ use windows_sys::Win32::Storage::FileSystem::{
 use windows_sys::Win32::System::IO::OVERLAPPED;
 
 pub(super) use self::security::{
-    USER_NAME_PREFIX, UserId, access, command_to_restrict, command_to_take, current_user, describe_mode,
-    is_current_user, set_mode, set_mode_of, user_name,
+    USER_NAME_PREFIX, UserId, access, command_to_restrict, command_to_take_ownership, current_user,
+    describe_mode, is_current_user, set_mode, set_mode_of, user_name,
 };
 use super::lock::LockMode;
 use super::{Identity, IfExists, Space, Stamp, Status};
@@ -97,7 +97,7 @@ pub(super) fn create(path: &Path, mode: u32, if_exists: IfExists, is_readable: b
     Ok(file)
 }
 
-pub(super) fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
+pub(super) fn create_directory(path: &Path, mode: u32) -> io::Result<()> {
     let path = wide_path(path)?;
     security::with_attributes(mode, true, |attributes| {
         // SAFETY: `wide_path` terminates `path`, and `with_attributes` passes null or valid attributes.
@@ -156,7 +156,7 @@ fn retry_while_in_use(action: impl Fn() -> io::Result<()>) -> io::Result<()> {
     }
 }
 
-pub(super) fn open_folder(path: &Path) -> io::Result<File> {
+pub(super) fn open_directory(path: &Path) -> io::Result<File> {
     open(path, FILE_READ_ATTRIBUTES)
 }
 
@@ -169,7 +169,7 @@ pub(super) fn flush_file(path: &Path) -> io::Result<()> {
     open(path, FILE_GENERIC_WRITE)?.sync_all()
 }
 
-pub(super) fn flush_folder(path: &Path) -> io::Result<()> {
+pub(super) fn flush_directory(path: &Path) -> io::Result<()> {
     // Flushing requires one of the two rights to add an entry. A user who has neither right can't have added
     // an entry that needs flushing.
     let directory = open(path, FILE_ADD_FILE).or_else(|_| open(path, FILE_ADD_SUBDIRECTORY));

@@ -28,7 +28,7 @@ use windows_sys::Win32::Storage::FileSystem::{
 use windows_sys::Win32::System::Threading::{GetCurrentProcess, OpenProcessToken};
 
 use super::{open, wide};
-use crate::files::{Access, PRIVATE, PRIVATE_FOLDER, User};
+use crate::files::{Access, PRIVATE, PRIVATE_DIRECTORY, User};
 use crate::terminal::quoted_path;
 use crate::windows::check;
 
@@ -153,7 +153,7 @@ pub(in crate::files) fn access(path: &Path) -> io::Result<Access> {
     let granted = others.values().fold(0, |all, rights| all | rights);
 
     let (mut mode, traverse_rights) =
-        if path.is_dir() { (PRIVATE_FOLDER, TRAVERSE_RIGHTS) } else { (PRIVATE, 0) };
+        if path.is_dir() { (PRIVATE_DIRECTORY, TRAVERSE_RIGHTS) } else { (PRIVATE, 0) };
     for (rights, bits) in [(READ_RIGHTS, 0o044), (WRITE_RIGHTS, 0o022), (traverse_rights, 0o011)] {
         if granted & rights != 0 {
             mode |= bits;
@@ -325,7 +325,7 @@ fn icacls_command(path: &Path) -> String {
     )
 }
 
-pub(in crate::files) fn command_to_take(paths: &[&Path]) -> String {
+pub(in crate::files) fn command_to_take_ownership(paths: &[&Path]) -> String {
     let takeown: String = paths.iter().map(|path| format!("takeown /f {}; ", quoted_path(path))).collect();
     takeown + &command_to_restrict(paths, PRIVATE)
 }

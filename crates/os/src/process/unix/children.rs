@@ -21,7 +21,7 @@ use signal_hook::iterator::exfiltrator::WithOrigin;
 
 use super::Process;
 use super::signal_origin::is_from_terminal;
-use crate::process::BY_SIGNAL;
+use crate::process::SIGNAL_EXIT_OFFSET;
 
 /// The signals that this process forwards to a [`Foreground`] child.
 const FORWARDED_SIGNALS: [i32; 6] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2];
@@ -76,7 +76,7 @@ impl Foreground {
         }
 
         let signal = status.signal().and_then(|signal| u8::try_from(signal).ok());
-        Ok(BY_SIGNAL + signal.unwrap_or(0))
+        Ok(SIGNAL_EXIT_OFFSET + signal.unwrap_or(0))
     }
 }
 

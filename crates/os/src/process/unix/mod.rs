@@ -119,7 +119,7 @@ pub(super) fn disable_core_dumps() -> io::Result<()> {
     Ok(setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?)
 }
 
-pub(super) fn refuse_debuggers() -> io::Result<()> {
+pub(super) fn block_debuggers() -> io::Result<()> {
     #[cfg(target_os = "linux")]
     if !crate::is_portable() {
         rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;

@@ -24,7 +24,7 @@ use windows_sys::Win32::System::Threading::{
 };
 
 use super::{KILLED_EXIT_CODE, add_handler, take_handle};
-use crate::process::BY_SIGNAL;
+use crate::process::SIGNAL_EXIT_OFFSET;
 use crate::windows::check;
 
 /// The creation flags for a process that the events of this console don't reach. The process gets a hidden
@@ -33,7 +33,7 @@ pub(super) const DETACHED: u32 = CREATE_NO_WINDOW | CREATE_NEW_PROCESS_GROUP;
 /// The extensions other than `.exe` that a shell tries when it looks up a command.
 const SCRIPT_EXTENSIONS: [&str; 3] = [".com", ".bat", ".cmd"];
 /// The exit code that a Unix shell reports after Ctrl-C.
-const INTERRUPTED_EXIT_CODE: u8 = BY_SIGNAL + 2;
+const INTERRUPTED_EXIT_CODE: u8 = SIGNAL_EXIT_OFFSET + 2;
 /// The handle value at which the search for inherited handles stops. Handles are multiples of 4, and Windows
 /// uses the lowest free values first.
 const HANDLE_SEARCH_END: usize = 0x4000;

@@ -117,7 +117,7 @@ pub(super) fn disable_core_dumps() -> io::Result<()> {
     Ok(())
 }
 
-pub(super) fn refuse_debuggers() -> io::Result<()> {
+pub(super) fn block_debuggers() -> io::Result<()> {
     Ok(())
 }
 

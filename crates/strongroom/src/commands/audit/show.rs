@@ -5,8 +5,8 @@ use std::thread;
 use std::time::Duration;
 
 use strongroom_daemon_audit::{self as audit, Record, Tail};
-use strongroom_explore::report::count;
 use strongroom_model::NodeId;
+use strongroom_text::format::pluralize;
 
 use super::LogLocation;
 use super::cloudhsm_format::format_record;
@@ -96,7 +96,7 @@ impl Renderer {
         let mut text = String::new();
         for line in lines {
             let line = String::from_utf8_lossy(line);
-            let record = audit::stored(&line);
+            let record = audit::parse_unverified(&line);
             if record.as_ref().is_some_and(|record| record.sequence < self.from) {
                 continue;
             }
@@ -141,7 +141,7 @@ impl RecordTable {
 
         while let Some(lines) = next_lines(&mut tail)? {
             for line in &lines {
-                let Some(record) = audit::stored(&String::from_utf8_lossy(line)) else {
+                let Some(record) = audit::parse_unverified(&String::from_utf8_lossy(line)) else {
                     self.corrupt_lines += 1;
                     continue;
                 };
@@ -178,7 +178,7 @@ impl RecordTable {
             ));
         }
         if self.corrupt_lines > 0 {
-            let lines = count(self.corrupt_lines, "line");
+            let lines = pluralize(self.corrupt_lines, "line");
             text = text.warning(format!("Left out {lines} without a record: run `strongroom audit verify`."));
         }
         text

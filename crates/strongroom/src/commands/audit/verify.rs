@@ -130,7 +130,7 @@ fn chain_key(home: &Home) -> Result<ChainKey, CliError> {
         );
         CliError::new(ErrorCode::Home, message)
     })?;
-    Ok(ChainKey::of(keys.first_root()))
+    Ok(ChainKey::derive(keys.first_root()))
 }
 
 /// Verifies an export, and returns a report for each of its logs. Fails if the export has any problem.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use serde_json::json;
 use strongroom_daemon_backups::verify_file;
 use strongroom_daemon_control::{
-    BackupCommand as BackupRequest, BackupInfo, ControlError, ControlRequest, KeyCopies, Trouble,
+    BackupCommand as BackupRequest, BackupInfo, ControlError, ControlRequest, KeyCopies, Problem,
     VerifiedBackup, call,
 };
 use strongroom_daemon_home::{Home, KeyRing, ListedFile, RootKeys};
@@ -68,12 +68,12 @@ pub(super) fn back_up_new_key(text: Text, home: &Home, cluster: &str) -> Text {
 /// Has the daemon compare the parts of the installation, and returns a warning for each inconsistency. The
 /// warnings have no final period.
 pub(super) fn consistency_warnings(home: &Home) -> Vec<String> {
-    let problems: Vec<Trouble> = match call(home, ControlRequest::Backup(BackupRequest::CheckConsistency)) {
+    let problems: Vec<Problem> = match call(home, ControlRequest::Backup(BackupRequest::CheckConsistency)) {
         Ok(problems) => problems,
         Err(error) => return vec![format!("The parts of the installation weren't compared: {error}")],
     };
 
-    let warnings = problems.into_iter().map(|Trouble { text, cause, .. }| match cause {
+    let warnings = problems.into_iter().map(|Problem { text, cause, .. }| match cause {
         Some(cause) => format!("{text}: {cause}"),
         None => text,
     });

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use strongroom_daemon_control::{ClusterStatus, Part, PlannedCluster, Restored, Status};
 use strongroom_daemon_home::Home;
-use strongroom_explore::report::count;
+use strongroom_text::format::pluralize;
 
 use crate::commands::{node, status};
 use crate::error::{CliError, ErrorCode};
@@ -73,8 +73,8 @@ pub(super) fn describe_cluster(
 ) -> Output {
     let message =
         format!("The cluster has the users and passwords of the backup{}", root_keys_advice(home, restored));
-    let nodes = count(cluster.nodes.len(), "node");
-    let objects = count(cluster.objects as usize, "object");
+    let nodes = pluralize(cluster.nodes.len(), "node");
+    let objects = pluralize(cluster.objects as usize, "object");
 
     let text = paragraph(format!("Restored cluster {} with {nodes} and {objects}. {message}.", cluster.name))
         .wrapped_fields(plan_fields(home, restored))

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 use strongroom_daemon_control::{BackupInfo, BackupState, VerifiedBackup};
-use strongroom_explore::report::count;
+use strongroom_text::format::pluralize;
 
 use crate::output::Column::{Fixed, Label, Optional};
 use crate::output::{Row, Text, format_time, paragraph};
@@ -74,7 +74,8 @@ pub(super) fn describe_verified(backup: &VerifiedBackup) -> Text {
         vec![("created", format!("{} UTC", format_time(backup.created))), ("scope", scope.to_owned())];
 
     for (name, users, objects) in &backup.clusters {
-        let content = format!("{}, {}", count(*users as usize, "user"), count(*objects as usize, "object"));
+        let content =
+            format!("{}, {}", pluralize(*users as usize, "user"), pluralize(*objects as usize, "object"));
         fields.push(("cluster", if name.is_empty() { content } else { format!("{name}: {content}") }));
     }
     for (api, resources) in &backup.apis {

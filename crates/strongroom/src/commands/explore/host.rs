@@ -189,7 +189,7 @@ impl From<CliError> for RunnerError {
 impl From<RunnerError> for CliError {
     fn from(error: RunnerError) -> Self {
         match error {
-            RunnerError::Refused(message) => Self::new(ErrorCode::Explore, message),
+            RunnerError::Rejected(message) => Self::new(ErrorCode::Explore, message),
             RunnerError::File(message) => Self::new(ErrorCode::File, message),
             RunnerError::FaultPlan(message) => Self::new(ErrorCode::FaultPlan, message),
             RunnerError::Control(error) => daemon::map_rejection(ErrorCode::Cluster)(error),

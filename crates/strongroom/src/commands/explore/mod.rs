@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, io, mem};
 
-use strongroom_explore::{Expect, Known, Selection};
-use strongroom_explore_runner::{Debugger, Earlier, Options, Outcome};
-use strongroom_os::process::BY_SIGNAL;
+use strongroom_explore::{Expect, KnownFindings, Selection};
+use strongroom_explore_runner::{Debugger, Options, Outcome, PreviousExploration};
+use strongroom_os::process::SIGNAL_EXIT_OFFSET;
 
 use self::host::ClusterHost;
 pub(super) use self::host::supervise;
@@ -54,7 +54,7 @@ pub(crate) fn run(arguments: Explore, printer: Printer) -> Output {
     };
 
     match stop_signal {
-        Some(signal) => Output::Exit(BY_SIGNAL + u8::try_from(signal).unwrap_or_default()),
+        Some(signal) => Output::Exit(SIGNAL_EXIT_OFFSET + u8::try_from(signal).unwrap_or_default()),
         None => Output::Exit(exit_code),
     }
 }
@@ -121,7 +121,7 @@ struct Invocation {
     /// The working directory of the explored command. Relative paths of input files are resolved against it.
     directory: PathBuf,
     /// The results of the previous exploration, for `--replay` and `--failed`.
-    previous: Option<Earlier>,
+    previous: Option<PreviousExploration>,
 }
 
 impl Invocation {
@@ -137,7 +137,7 @@ impl Invocation {
 
         // The saved command runs in its saved directory. If the results come from another machine, that
         // directory may not exist, and the current directory is used.
-        let previous = Earlier::read(&arguments.out, arguments.replay.as_deref())?;
+        let previous = PreviousExploration::read(&arguments.out, arguments.replay.as_deref())?;
         if arguments.command.is_empty() && previous.directory.is_dir() {
             directory.clone_from(&previous.directory);
         }
@@ -192,7 +192,7 @@ impl Invocation {
             twin: new_cluster.twin_file().map(Path::to_owned),
             directory,
             command_line,
-            earlier: previous,
+            previous,
             debugger,
             layout: text::progress_line,
         })
@@ -234,13 +234,13 @@ fn user_shell() -> OsString {
 
 /// Reads the findings that the user has accepted. The default file is optional, but one that `--known` names
 /// must exist.
-fn read_known_findings(explicit_path: Option<&Path>) -> Result<Known, CliError> {
+fn read_known_findings(explicit_path: Option<&Path>) -> Result<KnownFindings, CliError> {
     let path = explicit_path.unwrap_or(Path::new(DEFAULT_KNOWN_FILE));
     if explicit_path.is_none() && !path.exists() {
-        return Ok(Known::default());
+        return Ok(KnownFindings::default());
     }
 
-    Known::parse(&files::read_small(path)?).map_err(|error| {
+    KnownFindings::parse(&files::read_small(path)?).map_err(|error| {
         CliError::new(ErrorCode::FileContent, format!("the known findings in {}: {error}", path.display()))
     })
 }

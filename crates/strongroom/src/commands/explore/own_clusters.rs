@@ -12,7 +12,7 @@ use crate::error::CliError;
 
 /// Adds a newly created cluster to the current run of an exploration. Does nothing outside `explore`.
 pub(crate) fn adopt(home: &Home, cluster: &str) -> Result<(), CliError> {
-    let Some(exploration) = own_clusters::folder() else { return Ok(()) };
+    let Some(exploration) = own_clusters::directory() else { return Ok(()) };
 
     trace::record_aws_calls(home)?;
     let number = next_number(&exploration)?;

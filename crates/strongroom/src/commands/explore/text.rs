@@ -3,8 +3,9 @@
 use std::io;
 
 use serde_json::json;
-use strongroom_explore::report::{self, Layout, Report, count, duration};
+use strongroom_explore::report::{self, Layout, Report};
 use strongroom_explore_runner::{Listing, Outcome, Replay, stack_lines};
+use strongroom_text::format::{human_duration, pluralize};
 
 use crate::commands::trace::plans;
 use crate::output::{Output, paragraph, visible, wrap_beside_heading};
@@ -63,8 +64,11 @@ fn report_text(report: &Report, layout: Layout) -> String {
 }
 
 fn render_listing(listing: &Listing) -> Output {
-    let total =
-        format!("{}, about {}", count(listing.plans.len(), "plan"), duration(listing.expected_seconds));
+    let total = format!(
+        "{}, about {}",
+        pluralize(listing.plans.len(), "plan"),
+        human_duration(listing.expected_seconds)
+    );
 
     // The empty paragraph separates the table from the progress messages above it.
     plans::add_table(paragraph(""), &listing.plans).blank_line().paragraph(total).with_json(json!(listing))

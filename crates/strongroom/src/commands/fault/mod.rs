@@ -11,8 +11,8 @@ use strongroom_daemon_control::{
     ClusterStatus, ControlRequest, Fault, FaultPlanCommand, FaultPlanStatus, FaultRequest, call,
 };
 use strongroom_daemon_home::Home;
-use strongroom_explore::report::{count, duration};
 use strongroom_model::NodeId;
+use strongroom_text::format::{human_duration, pluralize};
 
 use self::nodes::NodeFaults;
 pub(super) use self::plan_file::FaultPlanFile;
@@ -52,7 +52,7 @@ fn load(selection: &ClusterArgs, file: &Path, is_nested: bool) -> Result<Output,
     };
     let (cluster, status) = request_plan(selection, command)?;
 
-    let faults = count(status.faults.len(), "fault");
+    let faults = pluralize(status.faults.len(), "fault");
     let heading = paragraph(format!("Loaded a plan with {faults} for cluster {cluster}."));
     Ok(add_plan(heading, &status).with_json(json!(status)))
 }
@@ -65,7 +65,7 @@ fn list(selection: &ClusterArgs) -> Result<Output, CliError> {
         Some(source) => format!(
             "Cluster {cluster} has a fault plan from {}, loaded {} ago.",
             if source == "-" { "standard input" } else { source },
-            duration((status.age_ms / 1000) as f64)
+            human_duration((status.age_ms / 1000) as f64)
         ),
     };
     Ok(describe_all_faults(paragraph(heading), &status, &NodeFaults::query(selection)))

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use strongroom_daemon_control::FaultPlanCommand;
 use strongroom_daemon_home::Home;
-use strongroom_faults::{InvalidPlan, Inventory, Judge, MAX_PLAN, Plan};
+use strongroom_faults::{ClusterResources, Evaluator, InvalidPlan, MAX_PLAN, Plan};
 use strongroom_model::NodeId;
 
 use super::send_plan_command;
@@ -34,7 +34,8 @@ impl FaultPlanFile {
     /// Checks that all faults of the plan are possible in a cluster that is about to be created.
     pub(crate) fn check_for_new_cluster(&self, cluster: &str, node_count: u16) -> Result<(), CliError> {
         let nodes = (0..node_count).map(NodeId).collect();
-        let inventory = Inventory { cluster: cluster.to_owned(), nodes, has_backup: false, uses_disk: true };
+        let inventory =
+            ClusterResources { cluster: cluster.to_owned(), nodes, has_backup: false, uses_disk: true };
         self.plan.check(&inventory).map_err(|problem| invalid_plan_error(&self.source, &problem))
     }
 
@@ -53,7 +54,7 @@ impl FaultPlanFile {
     /// Returns a warning for each fault that can't fire because an earlier fault in the plan matches the same
     /// calls. This check works without a daemon.
     pub(crate) fn hidden_fault_warnings(&self) -> Vec<String> {
-        self.warnings(&Judge::new(self.plan.clone()).problems())
+        self.warnings(&Evaluator::new(self.plan.clone()).problems())
     }
 
     fn warnings(&self, problems: &[String]) -> Vec<String> {

@@ -99,7 +99,7 @@ fn import_object(
     object: &Object,
     imported: &mut ImportedObjects,
 ) -> Result<(), ObjectError> {
-    if let Some(damage) = &object.damage {
+    if let Some(damage) = &object.corruption {
         return Err(ObjectError::Rejected { reason: format!("it's damaged: {damage}") });
     }
 

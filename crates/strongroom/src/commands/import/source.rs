@@ -202,7 +202,7 @@ fn tokens_directory(arguments: &ImportSoftHsm) -> Result<PathBuf, CliError> {
 
 fn token_error(error: TokenError) -> CliError {
     let code = match &error {
-        TokenError::Damaged { .. } => ErrorCode::FileContent,
+        TokenError::Corrupt { .. } => ErrorCode::FileContent,
         TokenError::NoPin(_) | TokenError::WrongPin(_) => ErrorCode::Password,
         _ => ErrorCode::File,
     };

@@ -39,7 +39,7 @@ impl Target {
 
         // The passwords are saved before the cluster gets them, so that a crash can't lose them.
         let mut secrets = Secrets::load(home)?;
-        let officer = choose_officer(home, source, existing, secrets.of(&source.cluster))?;
+        let officer = choose_officer(home, source, existing, secrets.get(&source.cluster))?;
         secrets.set(&source.cluster, ClusterSecrets::new(officer.clone(), vec![crypto_user(source)]));
         secrets.save(home)?;
 
@@ -155,7 +155,7 @@ pub(super) fn check_existing(
 
     // A finished token is skipped only if it was imported with the same PINs.
     let secrets = Secrets::load(home)?;
-    if let Some(saved) = secrets.of(name)
+    if let Some(saved) = secrets.get(name)
         && saved.crypto_users.contains(&crypto_user(source))
         && let Some(report) = journal.finished_report(source, cluster)
     {
@@ -181,7 +181,7 @@ fn is_unfinished(
     // An import that was interrupted before it created the marker leaves an empty cluster.
     if cluster.objects == 0 {
         let secrets = Secrets::load(home)?;
-        let users = secrets.of(&cluster.name).map(|saved| saved.crypto_users.as_slice()).unwrap_or_default();
+        let users = secrets.get(&cluster.name).map(|saved| saved.crypto_users.as_slice()).unwrap_or_default();
         return Ok(!cluster.initialized || *users == [crypto_user(source)]);
     }
 

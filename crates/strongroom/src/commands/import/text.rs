@@ -1,7 +1,7 @@
 //! Formats the result of `strongroom import` as text.
 
 use serde_json::Value;
-use strongroom_explore::report::count;
+use strongroom_text::format::pluralize;
 
 use crate::output::{Text, elements, plain_text, quoted_label};
 
@@ -52,5 +52,5 @@ fn add_differences(mut text: Text, report: &Value) -> Text {
 }
 
 fn object_count(number: &Value) -> String {
-    count(number.as_u64().unwrap_or(0) as usize, "object")
+    pluralize(number.as_u64().unwrap_or(0) as usize, "object")
 }

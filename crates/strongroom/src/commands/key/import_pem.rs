@@ -131,7 +131,7 @@ fn import_plaintext(
     if key.class == ObjectClass::PrivateKey && session.imitates_cloudhsm_cli()? {
         let reason = "cloudhsm-cli imports only public keys from files, and private keys must be unwrapped: \
                       name an RSA private key with unwrap=true in --wrapping-filter";
-        return Err(CliError::new(ErrorCode::Usage, format!("{reason}; {}", Quirk::VendorCli.remedy())));
+        return Err(CliError::new(ErrorCode::Usage, format!("{reason}; {}", Quirk::VendorCli.hint())));
     }
 
     // If the material is invalid, no ID can be derived. The request is sent anyway, and the node rejects it.

@@ -39,11 +39,11 @@ pub(super) fn run(
     // If the source is also the destination, the key is already there.
     let Some(destination) = destination else { return Ok(text.with_json(data)) };
 
-    let original_shares = source.ownership(key.handle)?.terms.share_with;
+    let original_shares = source.ownership(key.handle)?.acl.share_with;
     let copy = copy_key(&source, &destination, key.handle)?;
-    let Ownership { owner, terms } = destination.ownership(copy.handle)?;
+    let Ownership { owner, acl } = destination.ownership(copy.handle)?;
 
-    let shares = terms.share_with;
+    let shares = acl.share_with;
     let dropped_shares: Vec<_> = original_shares.into_iter().filter(|user| !shares.contains(user)).collect();
     warn_about_shares(destination.cluster(), &shares, &dropped_shares);
     if !source.imitates_cloudhsm_cli()? {

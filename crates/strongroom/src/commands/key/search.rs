@@ -102,7 +102,7 @@ pub(super) fn find_visible(session: &Session, filter: &Filter) -> Result<Vec<Obj
 /// Returns the matching keys of other users that the cluster hides from the logged-in user's searches.
 pub(super) fn find_hidden(session: &Session, filter: &Filter) -> Result<Vec<ObjectInfo>, CliError> {
     let result = collect_keys(filter, |template, after, limit| {
-        Ok(session.call(&Request::FindNamesakes { template, after, limit })?.into_found()?)
+        Ok(session.call(&Request::FindDuplicates { template, after, limit })?.into_found()?)
     });
 
     match result {

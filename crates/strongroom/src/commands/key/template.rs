@@ -3,7 +3,7 @@
 //! The default attributes are cloudhsm-cli's. See the AWS CloudHSM User Guide, "Key attributes for CloudHSM
 //! CLI": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-attributes.html>
 
-use strongroom_model::{AttributeType as A, Attributes, KeyTerms, KeyType, ObjectClass, Quirk, UserName};
+use strongroom_model::{AttributeType as A, Attributes, KeyAcl, KeyType, ObjectClass, Quirk, UserName};
 use strongroom_wire::Extras;
 
 use crate::args::{KeyAclArgs, NewKeyArgs};
@@ -80,7 +80,7 @@ impl Template {
     /// Returns the attributes. Fails if they set `token` explicitly, and a quirk of the cluster forbids that.
     pub(super) fn for_session(self, session: &Session) -> Result<Attributes, CliError> {
         if self.has_explicit_token && session.has_cli_quirk(Quirk::NoTokenAttribute)? {
-            let hint = Quirk::NoTokenAttribute.remedy();
+            let hint = Quirk::NoTokenAttribute.hint();
             return Err(CliError::verbatim(format!(
                 "Token key attribute cannot be supplied via optional attributes; {hint}"
             )));
@@ -108,11 +108,11 @@ pub(super) fn acl(
 
     // cloudhsm-cli's check is made here, because a node can't distinguish an explicit zero from no option.
     if has_quorum_option && manage_quorum.max(use_quorum) <= 1 && session.imitates_cloudhsm_cli()? {
-        return Err(CliError::verbatim(KeyTerms::QUORUM_TOO_LOW));
+        return Err(CliError::verbatim(KeyAcl::QUORUM_TOO_LOW));
     }
 
-    let terms = KeyTerms { share_with: share_with.to_vec(), manage_quorum, use_quorum };
-    Ok(Extras { terms, ..Extras::default() })
+    let acl = KeyAcl { share_with: share_with.to_vec(), manage_quorum, use_quorum };
+    Ok(Extras { acl, ..Extras::default() })
 }
 
 /// Fails if `explicit` has any of [`RESERVED_ATTRIBUTES`]. `token` is allowed if it agrees with `--session`.

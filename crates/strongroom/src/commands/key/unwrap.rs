@@ -61,7 +61,7 @@ fn unwrap_key(
     extras.approvals = session.approval_extras(tokens)?.approvals;
 
     // A key with a management quorum gets its ID in the template, because setting it later needs approvals.
-    if extras.terms.manage_quorum > 1 {
+    if extras.acl.manage_quorum > 1 {
         id::add_to_generated(&session, &mut [&mut template])?;
     }
 

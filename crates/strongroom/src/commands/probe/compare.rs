@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use strongroom_explore::report::count;
+use strongroom_text::format::pluralize;
 use strongroom_twin::{Answer, Answers, Difference, DifferenceKind, Subject, compare};
 
 use crate::args::ProfileArg;
@@ -29,7 +29,7 @@ pub(super) fn run(first: &ProfileArg, second: &ProfileArg, shows_all: bool) -> R
     let mut text = paragraph(format!(
         "{first} and {second} differ in {} of {}.",
         differences.len(),
-        count(comparison.compared, "answer")
+        pluralize(comparison.compared, "answer")
     ));
     for same_kind in differences.chunk_by(|a, b| a.kind == b.kind) {
         let heading = match same_kind[0].kind {

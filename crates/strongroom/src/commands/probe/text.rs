@@ -4,8 +4,8 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use serde_json::json;
-use strongroom_explore::report::count;
 use strongroom_probe::{Options, Outcome, ProbeError};
+use strongroom_text::format::pluralize;
 
 use super::probe_error;
 use crate::error::CliError;
@@ -65,7 +65,7 @@ pub(super) fn print_plan(options: &Options, label_prefix: &str, saved_answers: u
     print_line("time", &time);
 
     if saved_answers > 0 {
-        print_line("continues", &format!("an unfinished file with {}", count(saved_answers, "answer")));
+        print_line("continues", &format!("an unfinished file with {}", pluralize(saved_answers, "answer")));
     }
 }
 
@@ -80,7 +80,7 @@ pub(super) fn describe_outcome(
 ) -> Result<Output, CliError> {
     let Outcome { answers, unanswered, objects_before, objects_after, is_read_only } = outcome;
     let file = quoted(output);
-    let answer_count = count(answers.count(), "answer");
+    let answer_count = pluralize(answers.count(), "answer");
     let token_state = describe_token_state(outcome, label_prefix);
 
     if let Err(error) = result {
@@ -126,12 +126,12 @@ fn describe_token_state(outcome: &Outcome, label_prefix: &str) -> String {
 
     match outcome.objects_before.zip(outcome.objects_after) {
         Some((before, after)) if before == after => {
-            format!("The token has {}, as before", count(after, "object"))
+            format!("The token has {}, as before", pluralize(after, "object"))
         }
         Some((before, after)) => format!(
             "The token had {} before and has {after} now; unless another application did that, check it with \
              the device's tools",
-            count(before, "object")
+            pluralize(before, "object")
         ),
         None => format!("Objects whose labels or IDs begin with {label_prefix} may be left"),
     }
@@ -143,7 +143,7 @@ fn warn_of_non_empty_token(objects: usize) {
     let warning = format!(
         "The token has {}, so the probe has only read its description and its mechanisms. For all answers, \
          use an empty partition, or add --allow-non-empty.",
-        count(objects, "object")
+        pluralize(objects, "object")
     );
     print_line("read-only", &warning);
 }

@@ -24,10 +24,10 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use strongroom_client::Config;
 use strongroom_daemon_home::{Home, Setting};
-use strongroom_explore::report::count;
 use strongroom_model::slot_alias;
 use strongroom_os::process::{Foreground, Process, parent_program};
 use strongroom_os::terminal::END_OF_INPUT;
+use strongroom_text::format::pluralize;
 use strongroom_wire::token_gate::RUN_VARIABLE;
 
 use self::kit_clusters::ClusterOptions;
@@ -290,7 +290,7 @@ impl TemporaryCluster {
             Ok(Summary { unfired: 0, .. }) => 0,
             Ok(Summary { unfired, .. }) => {
                 let message =
-                    format!("--fail-on-unfired fails the run: {} didn't fire", count(unfired, "fault"));
+                    format!("--fail-on-unfired fails the run: {} didn't fire", pluralize(unfired, "fault"));
                 fail(&message, EXIT_UNFIRED)
             }
             Err(error) => fail(&format!("{UNKNOWN}: {error}"), EXIT_RUN_FAILED),

@@ -3,7 +3,7 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
-use strongroom_os::files::{create_folder, remove_tree};
+use strongroom_os::files::{create_directory, remove_tree};
 use strongroom_os::places::TEMPORARY_VARIABLE;
 
 use crate::error::{CliError, ErrorCode};
@@ -22,7 +22,7 @@ impl TemporaryHome {
         let result = tempfile::Builder::new()
             .prefix("strongroom-")
             .disable_cleanup(true)
-            .make_in(&parent, |path| create_folder(path, 0o711));
+            .make_in(&parent, |path| create_directory(path, 0o711));
 
         let directory = result.map_err(|error| {
             let message = format!(

@@ -56,7 +56,7 @@ pub(crate) fn cluster_variables(
     }
 
     let secrets = Secrets::load(home)?;
-    if let Some(officer) = secrets.of(&member("cluster")).and_then(|users| users.officer.as_ref()) {
+    if let Some(officer) = secrets.get(&member("cluster")).and_then(|users| users.officer.as_ref()) {
         variables.insert("STRONGROOM_OFFICER_PIN", officer.pin().to_string());
     }
 

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use strongroom_crypto::digest::digest;
 use strongroom_model::{Hash, hex};
 use strongroom_os::files::{self, IfExists, PRIVATE, User};
-use strongroom_softhsm_files::homes::FOLDER;
+use strongroom_softhsm_files::homes::BASE_DIRECTORY;
 use strongroom_wire::token_gate::Run;
 
 use super::lossy;
@@ -45,7 +45,7 @@ pub(super) fn remove(token: &Path) {
 pub(super) fn remove_if_outdated(path: &Path) {
     let is_bookmark =
         path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(PREFIX.as_bytes()));
-    if is_bookmark && read_file(path).is_some_and(|run| !run.folder.exists()) {
+    if is_bookmark && read_file(path).is_some_and(|run| !run.directory.exists()) {
         // Another process may be cleaning up at the same time, and have deleted the file first.
         let _ = fs::remove_file(path);
     }
@@ -61,5 +61,5 @@ fn read_file(path: &Path) -> Option<Run> {
 
 fn bookmark_path(token: &Path) -> PathBuf {
     let hash = digest(Hash::Sha256, &[lossy(token).as_bytes()]);
-    Path::new(FOLDER).join(format!("{PREFIX}{}-{}", hex(&hash[..8]), User::current().name()))
+    Path::new(BASE_DIRECTORY).join(format!("{PREFIX}{}-{}", hex(&hash[..8]), User::current().name()))
 }

@@ -2,15 +2,15 @@
 //!
 //! Strongroom saves changes in its own files next to SoftHSM's, so SoftHSM's library doesn't see them.
 
-use strongroom_explore::report::count;
 use strongroom_softhsm::{Overlay, Summary, Token};
 use strongroom_softhsm_files::TokenDirectory;
+use strongroom_text::format::pluralize;
 
 /// Returns a warning about what SoftHSM can't see of a token, and about weakened protection of its keys.
 /// Returns `None` if there is nothing to warn about.
 pub(crate) fn describe(directory: &TokenDirectory, label: &str) -> Option<String> {
     let token = format!("The token {label:?} in {}", directory.path().display());
-    if !directory.is_of_softhsm() {
+    if !directory.is_written_by_softhsm() {
         return Some(format!(
             "{token} was created after `strongroom softhsm on`. SoftHSM lists it, but can't log in to it, \
              and its keys can be read without the PIN."
@@ -64,7 +64,7 @@ fn list_changes(Summary { new, changed, deleted, pins }: Summary) -> Option<Stri
     let parts: Vec<_> = kinds
         .into_iter()
         .filter(|(number, _)| *number > 0)
-        .map(|(number, kind)| count(number, kind))
+        .map(|(number, kind)| pluralize(number, kind))
         .collect();
     if parts.is_empty() { None } else { Some(parts.join(", ")) }
 }

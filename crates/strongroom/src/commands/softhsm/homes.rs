@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use strongroom_os::files::{self, PRIVATE_FOLDER};
+use strongroom_os::files::{self, PRIVATE_DIRECTORY};
 use strongroom_softhsm_files::TokenDirectory;
 use strongroom_softhsm_files::files::entries;
-use strongroom_softhsm_files::homes::{FOLDER, SPARE_FOLDER, choose, has_daemon, is_home};
+use strongroom_softhsm_files::homes::{BASE_DIRECTORY, FALLBACK_BASE_DIRECTORY, choose, has_daemon, is_home};
 use strongroom_wire::token_gate::SOCKET;
 
 use super::{bookmark, file_error, softhsm_error};
@@ -50,7 +50,7 @@ impl Claim {
 
         let lock_error = file_error("locked", token.path());
         let token_lock = if token.has_shared_daemon() {
-            Some(files::open_folder(token.path()).map_err(&lock_error)?)
+            Some(files::open_directory(token.path()).map_err(&lock_error)?)
         } else {
             None
         };
@@ -85,7 +85,7 @@ impl LockedHome {
     /// Creates and locks an empty home directory. Returns `None` if the caller should retry, because another
     /// daemon holds the lock or because a leftover directory had to be deleted first.
     fn create(path: &Path) -> io::Result<Option<Self>> {
-        if let Err(error) = files::create_folder(path, STICKY | PRIVATE_FOLDER)
+        if let Err(error) = files::create_directory(path, STICKY | PRIVATE_DIRECTORY)
             && error.kind() != ErrorKind::AlreadyExists
         {
             return Err(error);
@@ -112,7 +112,7 @@ impl LockedHome {
     /// Locks an existing home directory. Returns `None` if a daemon holds the lock, or has just deleted the
     /// directory.
     fn lock(path: &Path) -> io::Result<Option<Self>> {
-        let handle = match files::open_real_folder(path) {
+        let handle = match files::open_real_directory(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             result => result?,
         };
@@ -133,7 +133,9 @@ impl LockedHome {
 /// Deletes the home directories of daemons that were killed together with their supervising processes, and
 /// the bookmarks of runs that have ended.
 pub(crate) fn remove_abandoned() {
-    for path in [FOLDER, SPARE_FOLDER].map(Path::new).into_iter().flat_map(entries).flatten() {
+    for path in
+        [BASE_DIRECTORY, FALLBACK_BASE_DIRECTORY].map(Path::new).into_iter().flat_map(entries).flatten()
+    {
         bookmark::remove_if_outdated(&path);
 
         if was_created_by_daemon(&path)
@@ -159,6 +161,6 @@ fn home_error(home: &Path, error: &io::Error) -> CliError {
     softhsm_error(match files::access(home) {
         Ok(access) if !access.owner.is_current() => format!("{path} belongs to {}: remove it", access.owner),
         _ if home.symlink_metadata().is_ok() => format!("{path} is in the way ({error}): remove it"),
-        _ => format!("{path} can't be created ({error}): its daemon needs a writable {FOLDER}"),
+        _ => format!("{path} can't be created ({error}): its daemon needs a writable {BASE_DIRECTORY}"),
     })
 }

@@ -17,7 +17,7 @@ use strongroom_daemon_home::{Home, make_directory};
 use strongroom_model::{HsmType, Profile, hex};
 use strongroom_os::files::{is_at, read_regular, set_mode};
 use strongroom_softhsm_files::homes;
-use strongroom_wire::token_gate::{NODES, RUN_FOLDER_PREFIX};
+use strongroom_wire::token_gate::{NODES, RUN_DIRECTORY_PREFIX};
 
 use super::{bookmark, file_error};
 use crate::args::NewCluster;
@@ -85,7 +85,7 @@ impl RunDirectory {
     /// The command's programs may run as any user, so all users can write to the directory. Its name is
     /// random, and known only to processes that have the run's environment.
     pub(crate) fn create(home: &Home, options: &Options) -> Result<Self, CliError> {
-        let path = home.path().join(format!("{RUN_FOLDER_PREFIX}{}", hex(&random::bytes::<12>())));
+        let path = home.path().join(format!("{RUN_DIRECTORY_PREFIX}{}", hex(&random::bytes::<12>())));
         if strongroom_os::IS_LINUX {
             make_directory(&path, 0o1733)?;
             write_json(&path.join(OPTIONS_FILE), options)?;
@@ -137,7 +137,7 @@ impl RunDirectory {
     pub(crate) fn remove_bookmarks(&self) {
         for report in self.reports() {
             let token = Path::new(&report.directory);
-            if bookmark::read(token).is_some_and(|run| run.folder == self.0) {
+            if bookmark::read(token).is_some_and(|run| run.directory == self.0) {
                 bookmark::remove(token);
             }
         }

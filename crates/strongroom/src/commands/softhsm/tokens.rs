@@ -27,7 +27,7 @@ type Token = (TokenDirectory, Header);
 /// keys. The configuration in `SOFTHSM2_CONF` is ignored, because its tokens are assumed to belong to tests.
 pub(super) fn check_no_real_tokens(switches: &[Switch]) -> Result<(), CliError> {
     let mut tokens = tokens_of_all_configs(switches, None);
-    let Some((directory, header)) = tokens.find(|(directory, _)| directory.is_of_softhsm()) else {
+    let Some((directory, header)) = tokens.find(|(directory, _)| directory.is_written_by_softhsm()) else {
         return Ok(());
     };
 
@@ -73,8 +73,11 @@ pub(super) fn describe(text: Text, switch: &Switch) -> (Text, Vec<Value>) {
 
     let mut descriptions = Vec::new();
     for (directory, token) in &tokens {
-        let warning =
-            if directory.is_of_softhsm() { hidden_changes::describe(directory, &token.name()) } else { None };
+        let warning = if directory.is_written_by_softhsm() {
+            hidden_changes::describe(directory, &token.name())
+        } else {
+            None
+        };
         descriptions.push(json!({
             "slot": token.slot(),
             "label": token.name(),
@@ -102,7 +105,7 @@ fn add_table(text: Text, parent: &Path, tokens: &[Token]) -> Text {
 }
 
 fn creator(directory: &TokenDirectory) -> &'static str {
-    if directory.is_of_softhsm() { "SoftHSM" } else { "Strongroom" }
+    if directory.is_written_by_softhsm() { "SoftHSM" } else { "Strongroom" }
 }
 
 /// Runs `strongroom` with `arguments` in the home directory of a token's daemon, and starts that daemon if

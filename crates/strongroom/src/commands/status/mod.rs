@@ -7,7 +7,7 @@ mod text;
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
-use strongroom_daemon_control::{ClusterStatus, ClusterTroubles, ControlRequest, Status, Trouble, call};
+use strongroom_daemon_control::{ClusterProblems, ClusterStatus, ControlRequest, Problem, Status, call};
 use strongroom_daemon_home::{Home, SavedPasswords};
 use strongroom_model::{CloudHsmOptions, Profile};
 use strongroom_text::CommandTarget;
@@ -76,11 +76,11 @@ fn describe_stopped(arguments: &args::Status, home: &Home) -> Result<Output, Cli
 
 fn daemon_json(
     status: &Status,
-    problems: &[ClusterTroubles],
+    problems: &[ClusterProblems],
     twins: &twin::Twins,
     has_fast_hashes: bool,
 ) -> Value {
-    let problems = problems::flatten(problems).map(|(cluster, Trouble { severity, text, cause, .. })| {
+    let problems = problems::flatten(problems).map(|(cluster, Problem { severity, text, cause, .. })| {
         json!({ "cluster": cluster, "severity": severity, "text": text, "cause": cause })
     });
     let unavailable =

@@ -1,9 +1,9 @@
-//! Queries the daemon for the problems ([`Trouble`]) that `strongroom status` lists, and evaluates them for
+//! Queries the daemon for the problems ([`Problem`]) that `strongroom status` lists, and evaluates them for
 //! `--check`.
 
 use strongroom_daemon_control::{
-    About, ClusterStatus, ClusterTroubles, ControlRequest, NodeState, NodeStatus, Severity, Status, Trouble,
-    UnservedCluster, call,
+    About, ClusterProblems, ClusterStatus, ControlRequest, NodeState, NodeStatus, Problem, Severity, Status,
+    UnavailableCluster, call,
 };
 use strongroom_daemon_home::{AwsApi, Home};
 use strongroom_text::CommandTarget;
@@ -12,8 +12,8 @@ use crate::commands::node;
 use crate::error::{CliError, ErrorCode};
 
 /// Returns the problems of the daemon and of all its clusters.
-pub(super) fn query(home: &Home, status: &Status) -> Vec<ClusterTroubles> {
-    if let Ok(problems) = call::<Vec<ClusterTroubles>>(home, ControlRequest::Troubles) {
+pub(super) fn query(home: &Home, status: &Status) -> Vec<ClusterProblems> {
+    if let Ok(problems) = call::<Vec<ClusterProblems>>(home, ControlRequest::Troubles) {
         return problems;
     }
 
@@ -22,31 +22,31 @@ pub(super) fn query(home: &Home, status: &Status) -> Vec<ClusterTroubles> {
     unavailable.chain(status.clusters.iter().map(node_problems)).collect()
 }
 
-fn unavailable_cluster_problems(cluster: &UnservedCluster) -> ClusterTroubles {
-    let problem = Trouble {
+fn unavailable_cluster_problems(cluster: &UnavailableCluster) -> ClusterProblems {
+    let problem = Problem {
         severity: Severity::Bad,
         text: "The daemon can't serve the cluster".to_owned(),
         cause: Some(cluster.problem.clone()),
         since_ms: None,
         about: About::Nodes,
     };
-    ClusterTroubles { name: cluster.name.clone(), troubles: vec![problem] }
+    ClusterProblems { name: cluster.name.clone(), troubles: vec![problem] }
 }
 
-fn node_problems(cluster: &ClusterStatus) -> ClusterTroubles {
-    ClusterTroubles {
+fn node_problems(cluster: &ClusterStatus) -> ClusterProblems {
+    ClusterProblems {
         name: cluster.name.clone(),
         troubles: cluster.nodes.iter().filter_map(node_problem).collect(),
     }
 }
 
-fn node_problem(node: &NodeStatus) -> Option<Trouble> {
+fn node_problem(node: &NodeStatus) -> Option<Problem> {
     let faults = node::describe_faults(node);
     if faults.is_empty() {
         return None;
     }
 
-    Some(Trouble {
+    Some(Problem {
         severity: if node.state == NodeState::Running { Severity::Warning } else { Severity::Bad },
         text: format!("Node {} {faults}", node.node.0),
         cause: None,
@@ -56,7 +56,7 @@ fn node_problem(node: &NodeStatus) -> Option<Trouble> {
 }
 
 /// Pairs each problem with the name of its cluster, or with `None` if it concerns the daemon itself.
-pub(super) fn flatten(problems: &[ClusterTroubles]) -> impl Iterator<Item = (Option<&str>, &Trouble)> {
+pub(super) fn flatten(problems: &[ClusterProblems]) -> impl Iterator<Item = (Option<&str>, &Problem)> {
     problems.iter().flat_map(|group| {
         let cluster = if group.is_of_daemon() { None } else { Some(group.name.as_str()) };
         group.troubles.iter().map(move |problem| (cluster, problem))
@@ -64,7 +64,7 @@ pub(super) fn flatten(problems: &[ClusterTroubles]) -> impl Iterator<Item = (Opt
 }
 
 /// Returns an error for the first problem that fails `status --check`.
-pub(super) fn check(problems: &[ClusterTroubles]) -> Result<(), CliError> {
+pub(super) fn check(problems: &[ClusterProblems]) -> Result<(), CliError> {
     let Some((cluster, problem)) = flatten(problems).find(|(_, problem)| problem.fails_check()) else {
         return Ok(());
     };
@@ -79,9 +79,9 @@ pub(super) fn check(problems: &[ClusterTroubles]) -> Result<(), CliError> {
 
 /// Marks this machine's running nodes as disconnected if the daemon can't reach etcd. The daemon's status
 /// lists such nodes as running, and reports the outage only as a problem.
-pub(super) fn mark_disconnected_nodes(status: &mut Status, problems: &[ClusterTroubles]) {
+pub(super) fn mark_disconnected_nodes(status: &mut Status, problems: &[ClusterProblems]) {
     let is_etcd_unreachable = flatten(problems)
-        .any(|(cluster, problem)| cluster.is_none() && problem.text == Trouble::ETCD_UNREACHABLE);
+        .any(|(cluster, problem)| cluster.is_none() && problem.text == Problem::ETCD_UNREACHABLE);
     if !is_etcd_unreachable {
         return;
     }
@@ -114,8 +114,8 @@ pub(crate) fn inactive_apis_warning(home: &Home) -> Option<String> {
 
 /// Returns a warning if another machine of the installation has a different cluster with the same name.
 pub(crate) fn name_conflict_warning(home: &Home, cluster: &str) -> Option<String> {
-    let problems: Vec<ClusterTroubles> = call(home, ControlRequest::Troubles).ok()?;
-    let conflict_text = Trouble::name_conflict_text(cluster);
+    let problems: Vec<ClusterProblems> = call(home, ControlRequest::Troubles).ok()?;
+    let conflict_text = Problem::name_conflict_text(cluster);
     let (_, conflict) = flatten(&problems).find(|(_, problem)| problem.text == conflict_text)?;
     Some(format!("{}. {}", conflict.text, conflict.cause.as_deref()?))
 }

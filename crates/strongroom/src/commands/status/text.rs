@@ -3,8 +3,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use strongroom_daemon_control::{ClusterStatus, ClusterTroubles, NodeState, Severity, Status, Trouble};
-use strongroom_explore::report::{count, duration};
+use strongroom_daemon_control::{ClusterProblems, ClusterStatus, NodeState, Problem, Severity, Status};
+use strongroom_text::format::{human_duration, pluralize};
 
 use crate::commands::node;
 use crate::config::{secrets, twin};
@@ -21,7 +21,7 @@ const MAX_RELATIVE_AGE: Duration = Duration::from_secs(24 * 3600);
 /// Describes a running daemon and its clusters.
 pub(super) fn describe(
     status: &Status,
-    problems: &[ClusterTroubles],
+    problems: &[ClusterProblems],
     warnings: &[String],
     twins: &twin::Twins,
     has_fast_hashes: bool,
@@ -56,7 +56,7 @@ pub(super) fn add_warnings(text: Text, warnings: &[String]) -> Text {
 }
 
 /// Starts the text with a line that states whether the daemon or any cluster has a problem.
-fn headline(status: &Status, affected: &[&ClusterTroubles]) -> Text {
+fn headline(status: &Status, affected: &[&ClusterProblems]) -> Text {
     let clusters = status.clusters.len() + status.unserved.len();
     let is_daemon_affected = affected.iter().any(|group| group.is_of_daemon());
     let affected_clusters = affected.len() - usize::from(is_daemon_affected);
@@ -72,8 +72,8 @@ fn headline(status: &Status, affected: &[&ClusterTroubles]) -> Text {
         let nodes = status.clusters.iter().map(|cluster| cluster.nodes.len()).sum();
         return text.paragraph(format!(
             "No trouble: {} with {}.",
-            count(clusters, "cluster"),
-            count(nodes, "node")
+            pluralize(clusters, "cluster"),
+            pluralize(nodes, "node")
         ));
     }
 
@@ -91,7 +91,7 @@ fn headline(status: &Status, affected: &[&ClusterTroubles]) -> Text {
 fn add_clusters(
     mut text: Text,
     clusters: &[ClusterStatus],
-    affected: &[&ClusterTroubles],
+    affected: &[&ClusterProblems],
     twins: &twin::Twins,
 ) -> Text {
     let mut sorted: Vec<_> = clusters.iter().collect();
@@ -135,13 +135,13 @@ fn cluster_summary(cluster: &ClusterStatus, twins: &twin::Twins) -> String {
         cluster.name,
         twins.get(&cluster.name).and_then(twin::title).unwrap_or_else(|| cluster.profile.to_string()),
         if cluster.initialized { "" } else { ", not initialized" },
-        count(cluster.nodes.len(), "node"),
-        count(cluster.objects as usize, "object"),
+        pluralize(cluster.nodes.len(), "node"),
+        pluralize(cluster.objects as usize, "object"),
     )
 }
 
 /// Builds the table row for a problem. The problem's cause is printed below the row.
-fn problem_row(cluster: &str, Trouble { severity, text, cause, since_ms, .. }: &Trouble) -> Row {
+fn problem_row(cluster: &str, Problem { severity, text, cause, since_ms, .. }: &Problem) -> Row {
     let is_bad = *severity == Severity::Bad;
     let text = format!("{}{text}", if is_bad { "" } else { "Warning: " });
     Row::new(&[&cluster, &text, &since_ms.map(format_start_time).unwrap_or_default()])
@@ -153,7 +153,7 @@ fn problem_row(cluster: &str, Trouble { severity, text, cause, since_ms, .. }: &
 fn format_start_time(unix_ms: u64) -> String {
     match (UNIX_EPOCH + Duration::from_millis(unix_ms)).elapsed() {
         Ok(age) if age.as_secs() == 0 => "just now".to_owned(),
-        Ok(age) if age < MAX_RELATIVE_AGE => format!("{} ago", duration(age.as_secs() as f64)),
+        Ok(age) if age < MAX_RELATIVE_AGE => format!("{} ago", human_duration(age.as_secs() as f64)),
         // The problem is old, or its start lies in the future because the clock was set back.
         _ => format!("{} UTC", format_time(unix_ms / 1000)),
     }

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 use strongroom_explore::ObjectPeak;
-use strongroom_explore::report::count;
+use strongroom_text::format::pluralize;
 
 use super::summary::{Rejection, Summary};
 
@@ -63,7 +63,7 @@ fn broken_rules(summary: &Summary) -> Vec<Advice> {
 
 /// Finds logins, searches and new sessions that the application repeats for its operations.
 fn repeated_setup(summary: &Summary) -> Vec<Advice> {
-    let operations = count(usize::try_from(summary.operations).unwrap_or(usize::MAX), "operation");
+    let operations = pluralize(usize::try_from(summary.operations).unwrap_or(usize::MAX), "operation");
     let mut advice = Vec::new();
 
     if let Some(logins) = repeated_calls(summary, "C_Login") {
@@ -172,7 +172,7 @@ fn twin_rejections(summary: &Summary) -> impl Iterator<Item = Advice> {
     summary.twin_rejections.iter().map(|(rejection, calls)| {
         Advice::new(
             "refused-by-twin",
-            format!("The twin's device refuses {}: {rejection}.", count(*calls, "call")),
+            format!("The twin's device refuses {}: {rejection}.", pluralize(*calls, "call")),
             "Avoid what these lines of the file name, unless the application expects the refusal.",
         )
     })
@@ -188,7 +188,7 @@ pub(super) fn for_explore(summary: &Summary) -> Vec<String> {
     vec![format!(
         "AWS CloudHSM would refuse {}. `strongroom trace summary` lists them for baseline/calls.jsonl, \
          and `--profile cloudhsm` shows whether the command has a fallback.",
-        count(rejected as usize, "call")
+        pluralize(rejected as usize, "call")
     )]
 }
 

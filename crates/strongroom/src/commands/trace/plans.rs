@@ -9,9 +9,9 @@ use std::thread;
 
 use serde_json::json;
 use strongroom_daemon_home::Home;
-use strongroom_explore::report::count;
 use strongroom_explore::{FailureKind, MAX_RECORDING, Plan, Planner, Recording, Tried};
 use strongroom_os::terminal::END_OF_INPUT;
+use strongroom_text::format::pluralize;
 
 use super::{POLL_INTERVAL, fetch_calls, open_recording, read_error};
 use crate::args::Choice;
@@ -110,7 +110,7 @@ fn append_new_calls(
 }
 
 fn list_plans(recording: &[u8], choice: &Choice, nodes: usize) -> Result<Output, CliError> {
-    let recording = Recording::of_one_cluster(recording);
+    let recording = Recording::parse_single_cluster(recording);
     if !recording.has_targets() {
         let message = "the recording has no PKCS#11 call that can fail, and no AWS call: record while the \
                        application makes some";
@@ -128,9 +128,9 @@ fn list_plans(recording: &[u8], choice: &Choice, nodes: usize) -> Result<Output,
     let mut planner = Planner::new(&selection);
     planner.add(&[recording], None, nodes);
     let plans = planner.finish();
-    plans.check_limit().map_err(|message| CliError::new(ErrorCode::Explore, message))?;
+    plans.check_limit().map_err(|error| CliError::new(ErrorCode::Explore, error.to_string()))?;
 
-    let total = format!("{} for {}", count(plans.required.len(), "plan"), count(calls, "call"));
+    let total = format!("{} for {}", pluralize(plans.required.len(), "plan"), pluralize(calls, "call"));
     let text = add_table(Text::new(), &plans.required).blank_line().paragraph(total);
     Ok(text.with_json(json!({ "calls": calls, "plans": plans.required })))
 }

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
-use strongroom_explore::report::count;
 use strongroom_explore::{ObjectCounter, RecordedCall, RuleChecker};
 use strongroom_model::ck::CKF_END_OF_MESSAGE;
 use strongroom_model::function::Stage;
 use strongroom_model::{AWS_OK, Function, Handle, ObjectLocation};
 use strongroom_text::NotText;
+use strongroom_text::format::pluralize;
 use strongroom_wire::NoForecast;
 
 use super::advice::{Advice, advice};
@@ -276,7 +276,7 @@ impl Summary {
             text = text.blank_line();
         }
         for (reason, calls) in &self.no_forecast {
-            let calls = count(*calls, "call");
+            let calls = pluralize(*calls, "call");
             text = text
                 .paragraph(format!("No forecast for CloudHSM for {calls} {}.", NoForecast::explain(reason)));
         }

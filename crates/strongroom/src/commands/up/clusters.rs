@@ -76,7 +76,7 @@ impl<'a> Clusters<'a> {
         let home = self.home;
         let options = &token.new_cluster;
 
-        existing::check_settings(options, home, cluster, self.secrets.of(&options.cluster))?;
+        existing::check_settings(options, home, cluster, self.secrets.get(&options.cluster))?;
         client_toml::assign_slot(home, &options.cluster)?;
         existing::check_quorum(options, home)?;
         self.warnings.extend(existing::check_passwords(options, home, &mut self.secrets)?);

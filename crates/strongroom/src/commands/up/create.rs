@@ -22,7 +22,7 @@ use crate::tokens::SigningKey;
 /// command must then save the same passwords and approval keys, so only those that aren't saved yet are
 /// generated.
 pub(super) fn create(options: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
-    let saved = secrets.of(&options.cluster).cloned().unwrap_or_default();
+    let saved = secrets.get(&options.cluster).cloned().unwrap_or_default();
     let mut users = choose_users(options, &saved)?;
     let officers = assign_approval_keys(options, home, &mut users, &saved)?;
     secrets.set(&options.cluster, users.clone());

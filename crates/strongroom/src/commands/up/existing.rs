@@ -124,14 +124,14 @@ pub(super) fn check_passwords(
     secrets: &mut Secrets,
 ) -> Result<Vec<String>, CliError> {
     let cluster = &options.cluster;
-    let before = secrets.of(cluster).cloned();
+    let before = secrets.get(cluster).cloned();
     let requested_users = read_requested_users(options)?;
 
     for (role, saved) in before.iter().flat_map(ClusterSecrets::users) {
         // A saved password is kept if the daemon can't verify it.
         let result = verify_password(home, cluster, role, &saved.username, Some(&saved.password));
         if let Ok(PasswordCheck::Wrong | PasswordCheck::NoUser) = result {
-            secrets.forget_password(cluster, role, &saved.username);
+            secrets.discard_wrong_password(cluster, role, &saved.username);
         }
     }
 
@@ -140,7 +140,7 @@ pub(super) fn check_passwords(
         warnings.extend(check_user(home, cluster, user, secrets)?);
     }
 
-    if secrets.of(cluster) != before.as_ref() {
+    if secrets.get(cluster) != before.as_ref() {
         secrets.save(home)?;
     }
     Ok(warnings)
@@ -197,7 +197,7 @@ fn check_user(
         (PasswordCheck::Right, Some(password)) => {
             let user =
                 UserSecret { username: name, password: password.to_string(), is_unseen: is_password_hidden };
-            secrets.note(cluster, role, user);
+            secrets.save_password(cluster, role, user);
             Ok(None)
         }
         // The manual tells the officers of a quorum to change their passwords and to remove them from

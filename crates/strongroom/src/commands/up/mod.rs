@@ -244,7 +244,7 @@ pub(super) fn activate(
 
     let slot_index = client_toml::assign_slot(home, name)?;
     let cluster = find_cluster(&status, name).ok_or(ControlError::UnexpectedResponse)?;
-    let saved = secrets.of(name);
+    let saved = secrets.get(name);
     let mut description = description::describe(home, module, slot_index, cluster, saved, status.pid);
     description["saved_quorum"] = saved.is_some_and(|saved| secrets::has_quorum(home, name, saved)).into();
 

@@ -3,8 +3,8 @@
 use std::env;
 
 use serde_json::Value;
-use strongroom_explore::report::count;
 use strongroom_os::terminal::command_to_export;
+use strongroom_text::format::pluralize;
 
 use crate::config::{secrets, twin};
 use crate::output::{Text, elements, paragraph, quoted_label, suggestions};
@@ -13,7 +13,7 @@ use crate::system::files::quoted;
 /// Converts the JSON description of a cluster into text.
 pub(crate) fn describe(cluster: &Value) -> Text {
     let name = string(&cluster["cluster"]);
-    let nodes = count(elements(&cluster["nodes"]).count(), "node");
+    let nodes = pluralize(elements(&cluster["nodes"]).count(), "node");
     let profile =
         twin::title(&cluster["twin"]).unwrap_or_else(|| format!("profile {}", string(&cluster["profile"])));
     let heading = paragraph(format!("Cluster {name} is running: {nodes}, {profile}."));

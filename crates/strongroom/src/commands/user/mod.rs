@@ -89,7 +89,7 @@ fn delete(sessions: &SessionManager, user: &User, approval: &ApprovalOption) -> 
 fn remove_saved_user(session: &Session, user: &User) -> Result<Option<UserName>, CliError> {
     let new_default_user = Secrets::update(session.home(), |secrets| {
         let previous = secrets.first(session.cluster(), user.role);
-        secrets.forget_user(session.cluster(), user.role, &user.username);
+        secrets.remove_user(session.cluster(), user.role, &user.username);
 
         let current = secrets.first(session.cluster(), user.role);
         if previous.is_some() && current != previous { current } else { None }

@@ -10,7 +10,7 @@ use std::{io, thread};
 
 use strongroom_os::socket::{Access, Listener, Listening, Stream};
 use strongroom_softhsm_files::{AccessSecret, Prover};
-use strongroom_wire::token_gate::{Answer, Greeting, Request, receive, send};
+use strongroom_wire::token_gate::{AuthorizationError, Greeting, Request, Response, receive, send};
 
 use super::Daemon;
 
@@ -60,12 +60,15 @@ fn handshake(stream: &mut Stream, user: u32, daemon: &Daemon) -> io::Result<()> 
 
     let Some(request) = receive::<Request>(stream, REQUEST_TIMEOUT)? else { return Ok(()) };
     if !AccessSecret::is_exempt(user) && !secret.verify(Prover::Client, user, &request.proof) {
-        return send(stream, &Answer::Err("this user can't read strongroom.key".to_owned()));
+        return send(
+            stream,
+            &Response::Err(AuthorizationError("this user can't read strongroom.key".to_owned())),
+        );
     }
 
     match daemon.authorize(user, request) {
-        Ok(Some(authorization)) => send(stream, &Answer::Ok(authorization)),
+        Ok(Some(authorization)) => send(stream, &Response::Ok(authorization)),
         Ok(None) => Ok(()),
-        Err(error) => send(stream, &Answer::Err(error.message().to_owned())),
+        Err(error) => send(stream, &Response::Err(AuthorizationError(error.message().to_owned()))),
     }
 }

@@ -39,10 +39,10 @@ impl Membership {
     /// The client chooses that directory, so the daemon writes there only if `is_trusted`: the client is root
     /// or the daemon's own user.
     pub(super) fn join(&mut self, daemon: &Daemon, run: &Run, is_trusted: bool) -> Result<(), CliError> {
-        if self.has_joined(&run.folder) {
+        if self.has_joined(&run.directory) {
             return Ok(());
         }
-        let directory = RunDirectory::at(&run.folder);
+        let directory = RunDirectory::at(&run.directory);
         let Some(options) = directory.options() else { return Ok(()) };
 
         let needs_ownership = options.has_effect() || run.exploration.is_some();
@@ -60,7 +60,7 @@ impl Membership {
         // The options are already in effect, so the membership is recorded even if the report can't be
         // written.
         let write_result = directory.write_report(&report);
-        self.last_joined = Some(run.folder.clone());
+        self.last_joined = Some(run.directory.clone());
         if needs_ownership {
             let is_explore_setup = options.is_of_explore && run.exploration.is_none();
             if !is_explore_setup {
@@ -155,7 +155,7 @@ fn apply_options(
         service.expect_twin();
     }
     if options.metrics {
-        service.export_figures(directory.path());
+        service.export_metrics(directory.path());
     }
     if options.capacity.is_some() {
         let request =

@@ -20,7 +20,7 @@ use strongroom_os::files::{self, Stamp, User};
 use strongroom_os::{on_demand, process};
 use strongroom_softhsm_files::homes::slot_of;
 use strongroom_softhsm_files::{AccessSecret, TokenDirectory};
-use strongroom_wire::token_gate::{Admission, READY, Request, SOCKET};
+use strongroom_wire::token_gate::{Authorization, READY, Request, SOCKET};
 
 use self::lifetime::FileState;
 use self::membership::Membership;
@@ -116,7 +116,7 @@ impl Daemon {
         // `strongroom` commands connect to the nodes without a handshake, so the daemon's own user and root
         // are authorized from the start.
         for user in User::current().id().into_iter().chain([0]) {
-            service.admit(user);
+            service.authorize(user);
         }
 
         let initial_secret = directory.access_secret().ok_or_else(|| softhsm_error("it was deleted"))?;
@@ -149,7 +149,7 @@ impl Daemon {
 
     /// Allows a user who has passed the handshake to connect to the nodes, after applying the run and the PIN
     /// in the request. Returns `None` if the daemon is shutting down.
-    fn authorize(&self, user: u32, request: Request) -> Result<Option<Admission>, CliError> {
+    fn authorize(&self, user: u32, request: Request) -> Result<Option<Authorization>, CliError> {
         let mut state = self.state.lock();
         if state.last_use.is_none() {
             return Ok(None);
@@ -164,9 +164,9 @@ impl Daemon {
             self.service.unlock(*role, pin)?;
         }
 
-        self.service.admit(user);
+        self.service.authorize(user);
         state.last_use = Some(Instant::now());
-        Ok(Some(Admission {
+        Ok(Some(Authorization {
             client_config: state.membership.client_config(),
             warning: self.service.warning(),
         }))

@@ -111,9 +111,8 @@ fn build_in_own_workspace() -> Option<PathBuf> {
         return None;
     }
 
-    // A test's executable is in `target/PROFILE/build/PACKAGE/HASH/out`.
     let executable = env::current_exe().ok()?;
-    let profile_dir = executable.ancestors().nth(5)?;
+    let profile_dir = profile_dir(&executable)?;
     let target_dir = profile_dir.parent()?;
 
     let mut build = Command::new(env::var_os("CARGO")?);
@@ -139,6 +138,12 @@ fn build_in_own_workspace() -> Option<PathBuf> {
     Some(profile_dir.to_owned())
 }
 
+/// Returns the directory `target/PROFILE` that contains `executable`. Tests and examples lie at different
+/// depths below that directory, so it's recognized by the lock file that Cargo keeps there.
+fn profile_dir(executable: &Path) -> Option<&Path> {
+    parent_dirs(executable).find(|dir| dir.join(".cargo-lock").is_file())
+}
+
 #[track_caller]
 fn current_exe() -> PathBuf {
     env::current_exe().expect("the path of the running program")
@@ -147,4 +152,18 @@ fn current_exe() -> PathBuf {
 /// Returns the directories that contain `file`, innermost first.
 fn parent_dirs(file: &Path) -> impl Iterator<Item = &Path> {
     file.ancestors().skip(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn profile_directory_is_found_from_tests_and_examples() {
+        let executable = current_exe();
+        let profile = profile_dir(&executable).expect("the test runs from a target directory");
+
+        assert!(profile.join("build").is_dir(), "{}", profile.display());
+        assert_eq!(profile_dir(&profile.join("examples/hold")), Some(profile));
+    }
 }

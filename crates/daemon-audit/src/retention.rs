@@ -24,7 +24,7 @@ pub(super) fn has_expired(record: &Record, retention_days: u32, now: u64) -> boo
 /// The text reads like a message, but **it's a stored format**. A record has no other member for the sequence
 /// number, so every version's verification parses that number out of the note. If the text changed, existing
 /// logs or other versions would report expired records as missing.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) struct ExpiryNote {
     /// The sequence number of the first record that hasn't expired.
     pub(super) first_kept: u64,
@@ -34,15 +34,12 @@ pub(super) struct ExpiryNote {
 
 impl ExpiryNote {
     const PREFIX: &str = "records before 0x";
-    const SEPARATOR: &str = " expired, with retention_days = ";
 
-    /// Parses the text that [`fmt::Display`] writes.
-    fn parse(text: &str) -> Option<Self> {
-        let (first_kept, retention_days) = text.strip_prefix(Self::PREFIX)?.split_once(Self::SEPARATOR)?;
-        Some(Self {
-            first_kept: u64::from_str_radix(first_kept, 16).ok()?,
-            retention_days: retention_days.parse().ok()?,
-        })
+    /// Returns [`Self::first_kept`] from the text of a note. Whatever follows the number is ignored, so that
+    /// a later version can reword it.
+    fn parse_first_kept(text: &str) -> Option<u64> {
+        let (first_kept, _) = text.strip_prefix(Self::PREFIX)?.split_once(' ')?;
+        u64::from_str_radix(first_kept, 16).ok()
     }
 
     pub(super) fn to_event(&self) -> Event {
@@ -52,7 +49,13 @@ impl ExpiryNote {
 
 impl fmt::Display for ExpiryNote {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{:x}{}{}", Self::PREFIX, self.first_kept, Self::SEPARATOR, self.retention_days)
+        write!(
+            f,
+            "{}{:x} expired, with retention_days = {}",
+            Self::PREFIX,
+            self.first_kept,
+            self.retention_days
+        )
     }
 }
 
@@ -64,9 +67,9 @@ impl Expiries {
     /// Collects the expiry records among `lines`, which may belong to several streams.
     pub(super) fn collect<'a>(key: &ChainKey, lines: impl Iterator<Item = &'a [u8]>) -> Self {
         let mut by_stream = BTreeMap::new();
-        for (hsm, note) in lines.filter_map(|line| open_expiry_record(key, line)) {
+        for (hsm, declared) in lines.filter_map(|line| open_expiry_record(key, line)) {
             let first_kept = by_stream.entry(hsm).or_default();
-            *first_kept = note.first_kept.max(*first_kept);
+            *first_kept = declared.max(*first_kept);
         }
         Self(by_stream)
     }
@@ -78,8 +81,8 @@ impl Expiries {
     }
 }
 
-/// Returns the stream name and the note in `line`, if the line is an authentic expiry record.
-fn open_expiry_record(key: &ChainKey, line: &[u8]) -> Option<(String, ExpiryNote)> {
+/// Returns the stream name and its first kept sequence number, if `line` is an authentic expiry record.
+fn open_expiry_record(key: &ChainKey, line: &[u8]) -> Option<(String, u64)> {
     // Searching the text first avoids computing the MAC of every other line.
     let opcode_name = opcode::LOG_EXPIRED.name;
     if !str::from_utf8(line).ok()?.contains(opcode_name) {
@@ -87,8 +90,8 @@ fn open_expiry_record(key: &ChainKey, line: &[u8]) -> Option<(String, ExpiryNote
     }
 
     let record = key.open(line).filter(|record| record.opcode_name() == opcode_name)?;
-    let note = ExpiryNote::parse(record.note.as_deref()?)?;
-    Some((record.hsm, note))
+    let first_kept = ExpiryNote::parse_first_kept(record.note.as_deref()?)?;
+    Some((record.hsm, first_kept))
 }
 
 #[cfg(test)]
@@ -103,14 +106,15 @@ mod tests {
 
         let event = note.to_event();
         assert_eq!((event.opcode.name, event.note.as_deref()), ("SR_LOG_EXPIRED", Some(STORED)));
-        assert_eq!(ExpiryNote::parse(STORED), Some(note));
+        assert_eq!(ExpiryNote::parse_first_kept(STORED), Some(0x1f4a));
+        assert_eq!(ExpiryNote::parse_first_kept("records before 0x1f4a are gone"), Some(0x1f4a));
     }
 
     #[test]
     fn expiry_note_round_trips_at_its_limits() {
         for (first_kept, retention_days) in [(1, 1), (u64::MAX, u32::MAX)] {
             let note = ExpiryNote { first_kept, retention_days };
-            assert_eq!(ExpiryNote::parse(&note.to_string()), Some(note));
+            assert_eq!(ExpiryNote::parse_first_kept(&note.to_string()), Some(first_kept));
         }
     }
 
@@ -122,7 +126,7 @@ mod tests {
             "records before 0x10000000000000000 expired, with retention_days = 30",
             "records after 0x5 expired, with retention_days = 30",
         ] {
-            assert_eq!(ExpiryNote::parse(text), None, "{text}");
+            assert_eq!(ExpiryNote::parse_first_kept(text), None, "{text}");
         }
     }
 }

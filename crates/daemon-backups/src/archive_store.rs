@@ -199,7 +199,8 @@ impl ArchiveStore {
     }
 }
 
-/// Copies an archive to a new private file, and flushes the copy. Leaves no partial file after an error.
+/// Copies an archive to a new private file, and flushes the copy. Removes the file if copying or flushing
+/// fails.
 fn copy_to_new_file(archive: &ArchiveFile, target: &Path) -> io::Result<()> {
     let mut file = create(target, PRIVATE, IfExists::Fail)?;
     let copied = io::copy(&mut archive.rewound()?, &mut file).and_then(|_| flush(&file, target));

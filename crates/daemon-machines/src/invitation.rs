@@ -118,7 +118,7 @@ impl SharedStores {
     }
 
     /// Responds to a machine's join request. Sends the root keys if the request proves knowledge of an open,
-    /// unexpired invitation. In any case, deletes the request.
+    /// unexpired invitation. Deletes the request, even a rejected one, unless an error is returned.
     pub fn respond_to_join_request(
         &self,
         home: &Home,

@@ -1,4 +1,4 @@
-//! The format of the files in which SoftHSM's `pack` backend stores one object each.
+//! The format of the files in which SoftHSM's `file` backend stores one object each.
 //!
 //! A file starts with a generation counter, which grows with each change. Each attribute follows as its type,
 //! a tag for the kind of its value, and the value. All integers are big-endian and have 8 bytes.

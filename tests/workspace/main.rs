@@ -8,6 +8,7 @@ mod macos;
 mod module;
 mod numbers;
 mod python_classes;
+mod readability;
 mod sources;
 mod systems;
 mod tidy;

@@ -149,7 +149,7 @@ impl Session<'_> {
     }
 
     fn init_pin(&self, pin: &str) {
-        // SAFETY: as above.
+        // SAFETY: `pin` is readable for the stated length during the call.
         let rv = unsafe {
             self.functions.C_InitPIN.expect("C_InitPIN")(
                 self.handle,

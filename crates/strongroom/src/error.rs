@@ -81,7 +81,7 @@ error_codes! {
     Explore = "SR-EXPLORE",
     /// A token can't be probed, or the probe stopped early.
     Probe = "SR-PROBE",
-    /// A twin's file is missing, incomplete or invalid.
+    /// A twin file, which describes a device to imitate, is missing, incomplete or invalid.
     Twin = "SR-TWIN",
     /// SoftHSM's library can't be replaced or restored, or a token can't be served in SoftHSM mode.
     SoftHsm = "SR-SOFTHSM",
@@ -117,7 +117,8 @@ pub(crate) struct CliError {
     hint: Option<Box<Hint>>,
 }
 
-/// Advice on how to resolve an error. It's printed separately, because scripts compare the error's message.
+/// Advice on how to resolve an error. It's kept out of the error's message, because scripts compare that
+/// message with a fixed text.
 #[derive(Debug)]
 pub(crate) struct Hint {
     pub(crate) message: String,
@@ -145,7 +146,9 @@ impl fmt::Display for Hint {
 /// The code that is printed after an error's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Code {
-    Command(ErrorCode),
+    /// One of this program's own `SR-…` codes.
+    Cli(ErrorCode),
+    /// A `CKR_…` return code.
     Pkcs11(ReturnCode),
     /// The message is printed without a code.
     None,
@@ -154,7 +157,7 @@ enum Code {
 impl CliError {
     /// Creates an error. The message should state what failed, why, and what to run.
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { message: message.into(), code: Code::Command(code), hint: None }
+        Self { message: message.into(), code: Code::Cli(code), hint: None }
     }
 
     /// Creates an error with the exact text of AWS's cloudhsm-cli. No code is appended, because scripts
@@ -163,7 +166,8 @@ impl CliError {
         Self { message: message.into(), code: Code::None, hint: None }
     }
 
-    /// Creates an error from one that another process has formatted. `text` already includes the code.
+    /// Wraps an error that another process, such as the daemon, has already formatted. No code is appended,
+    /// because `text` includes it.
     pub(crate) fn forwarded(text: String) -> Self {
         Self::verbatim(text)
     }
@@ -185,7 +189,7 @@ impl CliError {
 
     /// Returns whether the error has the given `SR-…` code.
     pub(crate) fn has_code(&self, code: ErrorCode) -> bool {
-        self.code == Code::Command(code)
+        self.code == Code::Cli(code)
     }
 
     /// Returns whether the error has the given PKCS#11 return code.
@@ -205,7 +209,8 @@ impl CliError {
         self
     }
 
-    /// Appends a sentence to the message, usually about what the user can do.
+    /// Appends a sentence to the message, usually about what the user can do. Unlike [`Self::with_hint`],
+    /// this changes the message itself.
     pub(crate) fn with_advice(mut self, advice: &str) -> Self {
         self.message = format!("{}. {advice}", self.message);
         self
@@ -216,7 +221,7 @@ impl fmt::Display for CliError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.message.as_str(), self.code) {
             (message, Code::None) => f.write_str(message),
-            (message, Code::Command(code)) => write!(f, "{message} ({code})"),
+            (message, Code::Cli(code)) => write!(f, "{message} ({code})"),
             ("", Code::Pkcs11(code)) => write!(f, "{code}"),
             (message, Code::Pkcs11(code)) => write!(f, "{message} ({code})"),
         }
@@ -225,6 +230,7 @@ impl fmt::Display for CliError {
 
 impl From<Error> for CliError {
     fn from(error: Error) -> Self {
+        // A verbatim message is cloudhsm-cli's exact text. Scripts compare it, so no code is appended.
         let code = if error.is_verbatim { Code::None } else { Code::Pkcs11(error.code) };
         Self { message: error.message, code, hint: None }
     }

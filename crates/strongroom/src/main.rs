@@ -1,8 +1,8 @@
 //! The `strongroom` command, which starts and stops clusters, runs the daemon, and manages users and keys.
 //!
-//! [`args`] parses the command line, [`commands`] runs the command, and [`output`] prints its result. When
-//! it's started through a link named `cloudhsm-cli` or `configure-pkcs11`, for example, the program imitates
-//! that tool of AWS.
+//! [`args`] parses the command line, [`commands`] runs the command, and [`output`] prints its result. If the
+//! program is started through a link with the name of an AWS tool, such as `cloudhsm-cli` or
+//! `configure-pkcs11`, it imitates that tool.
 
 #![forbid(unsafe_code)]
 // Some functions are used only by `strongroom explore`, which is compiled only for Linux.
@@ -39,11 +39,14 @@ use session::SessionManager;
 
 fn main() -> ExitCode {
     let mut arguments: Vec<OsString> = std::env::args_os().collect();
+
+    // `strongroom probe` starts this program again as its child process. The argument for that mode isn't
+    // part of clap's definition, so it's handled before parsing.
     if arguments.get(1).is_some_and(|argument| argument == commands::PROBE_CHILD) {
         return exit_code(strongroom_probe::serve().is_ok());
     }
 
-    // Under the name of one of AWS's configure tools, the program is `strongroom configure`.
+    // When started as one of AWS's configure tools, the program runs `strongroom configure`.
     if let Some(tool) = Tool::invoked() {
         if is_version_request(&arguments) {
             return exit_code(print_tool_version(tool.name).is_ok());
@@ -54,7 +57,8 @@ fn main() -> ExitCode {
     let (printer, parsed) = parse_arguments(&arguments);
     let command = match parsed {
         Ok(command) => command,
-        // Help and version are printed by clap as plain text, even where results are JSON.
+        // Clap returns the help and the version as errors. It prints them as plain text, even if the output
+        // format is JSON.
         Err(error) if is_help_or_version(&error) => error.exit(),
         Err(error) => {
             printer.print_usage_error(&error.to_string(), &help_command(&arguments));
@@ -75,12 +79,13 @@ fn parse_arguments(arguments: &[OsString]) -> (Printer, Result<args::Command, cl
     }
 
     let (requested_format, parsed) = args::parse_command_line(arguments);
-    // AWS's configure tools have no separate text output for terminals.
+    // AWS's configure tools have no separate text output for terminals, so their imitation prints JSON.
     let format = if Tool::invoked().is_some() { OutputFormat::Json } else { requested_format };
     (Printer::new(format), parsed)
 }
 
-/// Returns whether a configure tool was asked only for its version. AWS's guide uses both `-V` and `-v`.
+/// Returns whether the only argument requests a configure tool's version. AWS's guide uses both `-V` and
+/// `-v`.
 fn is_version_request(arguments: &[OsString]) -> bool {
     matches!(arguments, [_, option] if option == "--version" || option == "-V" || option == "-v")
 }
@@ -101,9 +106,10 @@ fn is_help_or_version(error: &clap::Error) -> bool {
 /// Returns the command that prints the help for an invalid command line, such as
 /// `strongroom key list --help`.
 fn help_command(arguments: &[OsString]) -> String {
-    let words = arguments.iter().skip(1).filter_map(|argument| argument.to_str());
-    let path = args::subcommand_path(&args::command(), words);
-    ["strongroom", &path, "--help"].join(" ").replace("  ", " ")
+    let arguments = arguments.iter().skip(1).filter_map(|argument| argument.to_str());
+    let subcommands = args::subcommand_path(&args::command(), arguments);
+    // If there are no subcommands, joining leaves two spaces in a row.
+    ["strongroom", &subcommands, "--help"].join(" ").replace("  ", " ")
 }
 
 fn exit_code(success: bool) -> ExitCode {

@@ -31,7 +31,8 @@ pub(crate) struct HomeOption {
 }
 
 impl HomeOption {
-    /// Returns the absolute path of the home directory for the commands that control the daemon.
+    /// Returns the absolute path of the home directory for the commands that control the daemon. Without the
+    /// option, that is the directory of the `client.toml` that the environment selects.
     pub(crate) fn path(&self) -> PathBuf {
         let file = lookup::for_daemon(self).path;
         Home::of_file(&file).path().to_owned()

@@ -84,8 +84,8 @@ pub(crate) enum Format {
     Json,
 }
 
-/// Clears the `--format` of `audit show` if its value is only clap's default. Unless the user passes the
-/// option, the format depends first on `--json`, `--human`, and whether the output goes to a terminal.
+/// Clears the `--format` of `audit show` if the user didn't pass it. Clap's default would otherwise override
+/// `--json`, `--human`, and the detection of a terminal.
 pub(super) fn clear_default_format(command: &mut Command, matches: &ArgMatches) {
     let Command::Audit(AuditCommand::Show { format, .. }) = command else { return };
 

@@ -138,8 +138,8 @@ pub(crate) struct LibraryOptions {
 }
 
 impl LibraryOptions {
-    /// If an option was given that only the Java provider supports, returns a message that explains what
-    /// users of other libraries can do instead.
+    /// If the command line has an option that only the Java provider supports, returns a message that
+    /// explains what users of other libraries can do instead.
     pub(crate) fn java_only_message(&self) -> Option<&'static str> {
         const EXTRACTION: &str = "only the Java provider CloudHSM honors the option for key extraction. Other libraries, such as \
              SunPKCS11, read the value of a key that is extractable and not sensitive";
@@ -166,8 +166,7 @@ pub(crate) struct IneffectiveOptions {
 }
 
 impl IneffectiveOptions {
-    /// If one of these options was given and must be rejected, returns a message that explains why it has no
-    /// effect.
+    /// If the command line has one of these options, returns the message with which to reject it.
     ///
     /// When the program runs as one of AWS's tools, the options are accepted and ignored, because scripts
     /// written for those tools must run unchanged.

@@ -220,8 +220,8 @@ pub(crate) struct Pss {
 }
 
 impl Pss {
-    /// Returns the hash function of MGF1 and the salt length in bytes. Both default to those of the message's
-    /// hash function, `hash`.
+    /// Returns the hash function of MGF1 and the salt length in bytes. They default to `hash`, the message's
+    /// hash function, and to its digest length.
     pub(crate) fn with_defaults(self, hash: Hash) -> (Hash, u32) {
         let digest_len = u32::try_from(hash.len()).unwrap_or_default();
         (self.mgf.map_or(hash, MgfName::hash), self.salt_length.unwrap_or(digest_len))

@@ -158,7 +158,8 @@ pub(crate) enum Expect {
 }
 
 impl Choice {
-    /// Returns the selection of calls and failures that the options describe, for a command without a server.
+    /// Returns the selection of calls and failures that the options describe. It assumes that the explored
+    /// program runs without `--server`.
     pub(crate) fn selection(&self) -> Selection {
         Selection {
             calls: self.calls.clone(),

@@ -1,5 +1,7 @@
-//! Parses the commands that start and stop a test's cluster, without building clap's definition of all other
-//! commands. Building the full definition takes longer than the rest of the process's startup.
+//! Parses `run`, `serve`, `up` and `down` with a reduced clap definition that has only the invoked command.
+//!
+//! Tests use these commands to start and stop their clusters, so startup time matters. Building the full
+//! definition takes longer than the rest of the process's startup.
 
 use std::ffi::OsString;
 

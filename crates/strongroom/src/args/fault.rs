@@ -1,4 +1,5 @@
-//! The arguments of `strongroom fault`, which injects faults into nodes and loads fault plans.
+//! The arguments of `strongroom fault`, which injects faults into nodes and loads fault plans. A fault plan
+//! lists which PKCS#11 calls fail, and how.
 
 use std::path::PathBuf;
 

@@ -1,12 +1,12 @@
 //! Suggests commands when the user types one that doesn't exist.
 //!
-//! Clap's own tips are based on spelling alone. These also consider the meaning, so that `stop` leads to
-//! `down`.
+//! Clap's own tips are based on spelling alone. The tips here also consider the meaning, so that `down` is
+//! suggested for `stop`.
 
 use clap::Command;
 use clap::error::{ContextKind, ContextValue};
 
-/// Commands that users may guess, each group with the real commands for the same task.
+/// Pairs of commands that users may guess, and the real commands for the same task.
 const GUESSES: &[(&[&str], &[&str])] = &[
     (&["start", "init", "create", "cluster create", "cluster start", "cluster init"], &["up"]),
     (&["stop", "shutdown", "cluster stop"], &["down"]),
@@ -41,9 +41,11 @@ struct KnownCommand<'a> {
 }
 
 /// Replaces clap's tip in an error about an unknown subcommand. `parent` has the subcommands before the
-/// unknown one.
+/// unknown one, separated by spaces.
 pub(super) fn with_tip(mut error: clap::Error, root: &Command, parent: &str) -> clap::Error {
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return error };
+
+    // The lines of interactive mode don't start with the program's name.
     let program = if root.is_no_binary_name_set() { "" } else { "strongroom " };
     let tips: Vec<_> =
         tips(root, parent, word).iter().map(|command| format!("`{program}{command}`")).collect();
@@ -84,7 +86,7 @@ fn tips(root: &Command, parent: &str, word: &str) -> Vec<String> {
         return nested;
     }
 
-    select(&known, |command| command.parent == parent && is_typo(&word, command.name))
+    select(&known, |command| command.parent == parent && is_abbreviation_or_typo(&word, command.name))
 }
 
 /// Returns the full names of the first [`MAX_TIPS`] commands that satisfy `predicate`.
@@ -99,7 +101,7 @@ fn has_all_words(path: &str, typed: &str) -> bool {
 }
 
 /// Returns whether `word` is an abbreviation or a misspelling of `name`.
-fn is_typo(word: &str, name: &str) -> bool {
+fn is_abbreviation_or_typo(word: &str, name: &str) -> bool {
     let is_abbreviation = word.len() > 1 && name.starts_with(word);
     let max_edits = if word.len() > 5 { 2 } else { 1 };
     is_abbreviation || strsim::damerau_levenshtein(word, name) <= max_edits

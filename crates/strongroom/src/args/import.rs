@@ -1,4 +1,4 @@
-//! The arguments of `strongroom import`, which creates clusters from the tokens of SoftHSM.
+//! The arguments of `strongroom import`, which creates clusters from SoftHSM tokens.
 
 use std::path::PathBuf;
 

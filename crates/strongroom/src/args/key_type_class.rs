@@ -32,18 +32,19 @@ impl KeyTypeClass {
         let values = Self::value_variants()
             .iter()
             .filter_map(|kind| Some(kind.to_possible_value()?.hide(kind.class() == ObjectClass::SecretKey)));
-        PossibleValuesParser::new(values).try_map(|name| Self::from_str(&name, false))
+        let ignore_case = false;
+        PossibleValuesParser::new(values).try_map(move |name| Self::from_str(&name, ignore_case))
     }
 
     pub(crate) const fn class(self) -> ObjectClass {
-        self.parts().1
+        self.type_and_class().1
     }
 
     pub(crate) const fn key_type(self) -> KeyType {
-        self.parts().0
+        self.type_and_class().0
     }
 
-    const fn parts(self) -> (KeyType, ObjectClass) {
+    const fn type_and_class(self) -> (KeyType, ObjectClass) {
         match self {
             Self::Aes => (KeyType::Aes, ObjectClass::SecretKey),
             Self::GenericSecret => (KeyType::GenericSecret, ObjectClass::SecretKey),

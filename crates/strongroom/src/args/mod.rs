@@ -127,7 +127,7 @@ pub(crate) fn command() -> clap::Command {
 }
 
 /// Parses a command line that starts with the program's name. The output format is returned even for an
-/// invalid command line, to print its error.
+/// invalid command line, so that the caller can print the error in that format.
 pub(crate) fn parse_command_line(arguments: &[OsString]) -> (OutputFormat, Result<Command, clap::Error>) {
     match try_parse(arguments) {
         Ok((format, command)) => (format, Ok(command)),
@@ -138,9 +138,10 @@ pub(crate) fn parse_command_line(arguments: &[OsString]) -> (OutputFormat, Resul
 fn try_parse(arguments: &[OsString]) -> Result<(OutputFormat, Command), clap::Error> {
     let matches = match fast_path::matches(arguments) {
         Some(matches) => matches,
-        None => command()
-            .try_get_matches_from(arguments)
-            .map_err(|error| with_help_or_tip(new_cluster::without_password(error), command, arguments))?,
+        None => command().try_get_matches_from(arguments).map_err(|error| {
+            let redacted = new_cluster::without_password(error);
+            with_help_or_tip(redacted, command, arguments)
+        })?,
     };
 
     run::reject_home_option(&matches)?;
@@ -149,7 +150,8 @@ fn try_parse(arguments: &[OsString]) -> Result<(OutputFormat, Command), clap::Er
 
 /// Returns the output format and the command from a line that clap has accepted.
 ///
-/// As a side effect, the commands that later messages suggest get this line's home directory and cluster.
+/// As a side effect, this records the line's home directory and cluster for the commands that later messages
+/// suggest.
 pub(crate) fn from_matches(matches: &ArgMatches) -> Result<(OutputFormat, Command), clap::Error> {
     suggestions::set_target(matches);
 

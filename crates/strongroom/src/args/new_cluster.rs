@@ -1,4 +1,7 @@
 //! The options that describe a new cluster, which `up`, `run` and `explore` share.
+//!
+//! A profile is the set of rules that a cluster enforces. In place of a built-in profile, `--profile` accepts
+//! a twin file, which describes another PKCS#11 device for the cluster to imitate.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -90,13 +93,13 @@ impl NewCluster {
         })
     }
 
-    /// Returns the path in `--profile`, if the option names a twin's file.
+    /// Returns the path in `--profile`, if the option names a twin file.
     pub(crate) fn twin_file(&self) -> Option<&Path> {
         if let Some(ProfileArg::Twin(path)) = &self.profile { Some(path) } else { None }
     }
 
-    /// Returns the options of the `cloudhsm` profile for a new cluster. The default quirks depend on the HSM
-    /// type.
+    /// Returns the options of the `cloudhsm` profile for a new cluster. The HSM type determines which quirks
+    /// (individual CloudHSM behaviors) are on by default.
     pub(crate) fn new_cloudhsm_options(&self) -> CloudHsmOptions {
         self.cloudhsm_options(CloudHsmOptions::of(self.hsm_type.unwrap_or_default(), Mode::default()))
     }
@@ -111,7 +114,7 @@ impl NewCluster {
     }
 }
 
-/// The value of `--profile`: the name of a built-in profile, or the path of a twin's file.
+/// The value of `--profile`: the name of a built-in profile, or the path of a twin file.
 #[derive(Clone, Debug)]
 pub(crate) enum ProfileArg {
     BuiltIn(Profile),

@@ -42,7 +42,7 @@ impl OutputFormat {
         }
     }
 
-    /// Returns the format that an invalid command line asks for, so that its error can be printed in that
+    /// Returns the format that an invalid command line requests, so that its error can be printed in that
     /// format. Arguments after `--` are ignored, because they belong to the user's program.
     pub(crate) fn from_raw_arguments(arguments: impl Iterator<Item = impl AsRef<OsStr>>) -> Self {
         for argument in arguments {

@@ -1,5 +1,5 @@
-//! The arguments of `strongroom probe`, which records the behavior of a PKCS#11 device to create a twin of
-//! it.
+//! The arguments of `strongroom probe`, which records the behavior of a PKCS#11 device in a file. With that
+//! file, a cluster becomes a twin: it imitates the device.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Parses the quorum values of a new key, and distinguishes an explicit 0 from the default of 0.
+//! Parses the quorum values of a new key, which are the numbers of approvals needed to use or manage the key.
 //!
 //! The help shows 0 as the default, but cloudhsm-cli rejects an explicit 0. To imitate that, commands must
-//! know whether the user has passed the option.
+//! distinguish an explicit 0 from the default.
 
 use std::ffi::OsStr;
 
@@ -24,7 +24,8 @@ impl TypedValueParser for QuorumValueParser {
         value_parser!(u8).parse_ref(command, arg, text).map(|value| QuorumValue(Some(value)))
     }
 
-    // Clap calls this variant of `parse_ref`, which also receives the origin of the value.
+    // Clap calls this method instead of `parse_ref`. It's overridden because it also receives the origin of
+    // the value.
     fn parse_ref_(
         &self,
         command: &Command,

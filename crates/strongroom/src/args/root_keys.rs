@@ -1,5 +1,5 @@
-//! The arguments of `strongroom root-keys`, which generates and rotates the keys that encrypt an
-//! installation.
+//! The arguments of `strongroom root-keys`, which generates and rotates the keys that encrypt all clusters
+//! and backups.
 
 use std::path::PathBuf;
 

@@ -102,8 +102,8 @@ pub(crate) struct Run {
 
 /// Rejects the global option `--home` for `run` and `explore`, which create a temporary home directory.
 ///
-/// `STRONGROOM_HOME` is ignored instead of rejected: `run` sets that variable for the user's command, which
-/// may call `run` again.
+/// `STRONGROOM_HOME` is ignored instead of rejected, because `run` itself sets that variable for the user's
+/// program, which may call `run` again.
 pub(super) fn reject_home_option(matches: &ArgMatches) -> Result<(), clap::Error> {
     let Some((name @ ("run" | "explore"), subcommand)) = matches.subcommand() else { return Ok(()) };
     if subcommand.value_source("home") != Some(ValueSource::CommandLine) {

@@ -4,13 +4,16 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use strongroom_daemon_home::Setting;
-use strongroom_faults::MAX_DELAY;
 use strongroom_model::Error;
+
+/// The maximum value of an option that takes a duration.
+const MAX_DURATION: Duration = Duration::from_hours(7 * 24);
 
 /// Why the value of an option is invalid. Clap prints the message after the option's name and the value.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ValueError {
-    /// The value's own type has rejected it. The PKCS#11 return code is omitted, because no call was made.
+    /// The `FromStr` implementation of the value's type has failed. The message omits the error's PKCS#11
+    /// return code, because no PKCS#11 call was made.
     #[error("{}", .0.message)]
     Rejected(Error),
     #[error("{0} isn't the number of a record, such as 28 or 0x1c")]
@@ -41,17 +44,17 @@ pub(super) fn parse_sequence_number(text: &str) -> Result<u64, ValueError> {
     number.map_err(|_| ValueError::SequenceNumber(text.to_owned()))
 }
 
-/// Parses a positive duration of at most 7 days, such as `90s` or `2h`. A number without a unit counts
+/// Parses a positive duration of at most 7 days, such as `90s` or `2h`. A number without a unit is in
 /// seconds.
 pub(super) fn parse_duration(text: &str) -> Result<Duration, ValueError> {
     let text = text.to_ascii_lowercase();
     strongroom_faults::parse_duration(&text)
         .or_else(|| strongroom_faults::parse_duration(&format!("{text}s")))
-        .filter(|duration| !duration.is_zero() && *duration <= 7 * MAX_DELAY)
+        .filter(|duration| !duration.is_zero() && *duration <= MAX_DURATION)
         .ok_or(ValueError::Duration)
 }
 
-/// Parses `K/N`, which selects shard K of N. Shards are numbered from 1.
+/// Parses `K/N`, which selects shard K of N, and returns `(K, N)`. Shards are numbered from 1.
 pub(super) fn parse_shard(text: &str) -> Result<(usize, usize), ValueError> {
     if let Some((number, count)) = text.split_once('/')
         && let Ok(number) = number.trim().parse()

@@ -18,8 +18,8 @@ pub(crate) fn from_public_key(public_key_info: &[u8]) -> Blob {
     Blob::from(&digest(Hash::Sha256, &[public_key_info])[..ID_LEN])
 }
 
-/// Derives the ID of an issuer's certificate from its fingerprint. The ID differs from that of the issuer's
-/// key, so that no client pairs the certificate with the key.
+/// Derives the ID of a CA certificate from the certificate's fingerprint. The ID deliberately differs from
+/// that of the CA's key, so that no client pairs the certificate with that key.
 pub(crate) fn from_certificate(certificate: &Certificate) -> Blob {
     Blob::from(&certificate.fingerprint()[..ID_LEN])
 }

@@ -28,17 +28,19 @@ pub(crate) fn in_bytes(
 ) -> Option<u32> {
     let length = super::bits(key).map(|bits| bits.div_ceil(8));
 
-    // AWS CloudHSM stores an RSA key's public exponent in as many bytes as the modulus.
+    // AWS CloudHSM stores an RSA key's public exponent in as many bytes as the modulus, so a public key is
+    // twice as long as its modulus.
     let is_rsa_public_key = key.class == ObjectClass::PublicKey && key.key_type == Some(KeyType::Rsa);
     if is_rsa_public_key && profile_settings.profile == Profile::CloudHsm {
         return length.map(|length| 2 * length);
     }
-    if !profile_settings.has(Quirk::VendorCli) {
+    let imitates_cloudhsm_cli = profile_settings.has(Quirk::VendorCli);
+    if !imitates_cloudhsm_cli {
         return length;
     }
 
-    // For RSA and EC, cloudhsm-cli reports the length of a private key's PKCS #8 encoding, and of a public
-    // key's uncompressed point.
+    // For RSA and EC private keys, cloudhsm-cli reports the length of the PKCS #8 encoding. For EC public
+    // keys, it reports the length of the uncompressed point: a tag byte and two coordinates.
     match (key.class, key.key_type?, curve) {
         (ObjectClass::PublicKey, KeyType::MlDsa, _) => Some(ml_dsa_parameters(key)?.public_key_len),
         (ObjectClass::PrivateKey, KeyType::MlDsa, _) => Some(ml_dsa_parameters(key)?.private_key_len),
@@ -48,9 +50,9 @@ pub(crate) fn in_bytes(
         (ObjectClass::PrivateKey, KeyType::Ec, Some("secp256r1")) => Some(138),
         (ObjectClass::PrivateKey, KeyType::Ec, Some("secp384r1")) => Some(185),
         (ObjectClass::PrivateKey, KeyType::Ec, Some("secp521r1")) => Some(241),
-        // This is an estimate: the exact length depends on the private key's numbers, which the command can't
-        // read.
-        (ObjectClass::PrivateKey, KeyType::Rsa, _) => length.map(|modulus| modulus * 9 / 2 + 65),
+        // The encoding has two numbers as long as the modulus, five of half that length, and about 65 other
+        // bytes. This is an estimate, because the command can't read the private numbers.
+        (ObjectClass::PrivateKey, KeyType::Rsa, _) => length.map(|modulus_len| modulus_len * 9 / 2 + 65),
         _ => length,
     }
 }
@@ -61,7 +63,7 @@ pub(crate) fn ml_dsa_parameters(key: &ObjectInfo) -> Option<MlDsaParameters> {
         return None;
     }
 
-    // The size of an ML-DSA key is the number of its parameter set.
+    // For an ML-DSA key, `size` holds the `CKP_ML_DSA_*` number of the parameter set, which starts at 1.
     let index = key.size.checked_sub(1)?;
     ML_DSA_PARAMETERS.get(index as usize).copied()
 }

@@ -24,7 +24,7 @@ enum ValueFormat {
 }
 
 /// The attributes that commands show and accept in filters, with their names in cloudhsm-cli.
-const KNOWN: &[(&str, AttributeType, ValueFormat)] = &[
+const KNOWN_ATTRIBUTES: &[(&str, AttributeType, ValueFormat)] = &[
     ("key-type", AttributeType::KEY_TYPE, ValueFormat::KeyType),
     ("label", AttributeType::LABEL, ValueFormat::Text),
     ("id", AttributeType::ID, ValueFormat::Hex),
@@ -77,7 +77,7 @@ const KEY_TYPES: [(&str, KeyType); 13] = [
     ("slh-dsa", KeyType::SlhDsa),
 ];
 
-/// The names of curves, with the DER encoding of their object identifiers (SEC 2, RFC 5639, RFC 8410). If a
+/// The curve names, each with the DER encoding of its object identifier (SEC 2, RFC 5639, RFC 8410). If a
 /// curve has two names, the output uses the first.
 const CURVES: [(&str, &[u8]); 13] = [
     ("secp224r1", &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x21]),
@@ -100,10 +100,10 @@ const FILTER_SYNTAX: &str = "a filter is attr.NAME=VALUE or key-reference=0x..."
 
 /// Returns the types of all attributes that commands show.
 pub(crate) fn known_types() -> Vec<AttributeType> {
-    KNOWN.iter().map(|(_, attribute, _)| *attribute).collect()
+    KNOWN_ATTRIBUTES.iter().map(|(_, attribute, _)| *attribute).collect()
 }
 
-/// Returns cloudhsm-cli's name for an attribute, or `other` if commands don't show the attribute.
+/// Returns cloudhsm-cli's name for an attribute, or `"other"` if commands don't show the attribute.
 pub(crate) fn name(attribute: AttributeType) -> &'static str {
     find_by_type(attribute).map_or("other", |(name, _)| name)
 }
@@ -150,12 +150,14 @@ pub(crate) fn to_json_member(attribute: AttributeType, value: &Value) -> Option<
 
 /// Returns cloudhsm-cli's name for a key type.
 pub(crate) fn key_type_name(key_type: KeyType) -> &'static str {
-    // `serves` lets a key type that is specific to one HMAC mechanism match `generic-secret`.
+    // This compares with `serves` instead of `==`, so that subtypes get the name of their general type. An
+    // HMAC key is shown as `generic-secret`, for example.
     KEY_TYPES.iter().find(|(_, known)| key_type.serves(*known)).map_or("other", |(name, _)| name)
 }
 
 /// Returns the name that commands print for an object class.
 pub(crate) fn class_name(class: ObjectClass) -> &'static str {
+    // `CLASSES` has only the key classes, because it also defines the values that key filters accept.
     if class == ObjectClass::Certificate {
         return "certificate";
     }
@@ -167,6 +169,7 @@ pub(crate) fn class_name(class: ObjectClass) -> &'static str {
 pub(crate) fn bits(info: &ObjectInfo) -> Option<u32> {
     match (info.class, info.key_type) {
         (_, Some(KeyType::MlDsa | KeyType::MlKem | KeyType::SlhDsa)) => None,
+        // `size` is in bytes for a secret key, and in bits for other keys.
         (ObjectClass::SecretKey, _) => Some(info.size * 8),
         _ => Some(info.size),
     }
@@ -238,16 +241,19 @@ pub(crate) fn percent_encoded(bytes: &[u8]) -> String {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
             text.push(byte.into());
         } else {
+            // Writing to a string can't fail.
             let _ = write!(text, "%{byte:02X}");
         }
     }
     text
 }
 
-/// The key filter of a command. A key must match the reference, if there is one, and all attributes.
+/// The conditions by which a command selects keys. A key must meet all of them.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Filter {
+    /// The key reference, which is the key's handle.
     pub(crate) reference: Option<u64>,
+    /// The attribute values that the key must have.
     pub(crate) template: Attributes,
 }
 
@@ -286,12 +292,12 @@ impl Filter {
 }
 
 fn find_by_name(name: &str) -> Option<(AttributeType, ValueFormat)> {
-    let (_, attribute, format) = KNOWN.iter().find(|(known_name, ..)| *known_name == name)?;
+    let (_, attribute, format) = KNOWN_ATTRIBUTES.iter().find(|(known_name, ..)| *known_name == name)?;
     Some((*attribute, *format))
 }
 
 fn find_by_type(attribute: AttributeType) -> Option<(&'static str, ValueFormat)> {
-    let (name, _, format) = KNOWN.iter().find(|(_, known_type, _)| *known_type == attribute)?;
+    let (name, _, format) = KNOWN_ATTRIBUTES.iter().find(|(_, known_type, _)| *known_type == attribute)?;
     Some((name, *format))
 }
 
@@ -335,9 +341,9 @@ fn invalid_value_error(name: &str, value: &str) -> CliError {
     error.with_hint(Hint::new(format!("Write one of: {}.", choices.join(", "))))
 }
 
-/// Returns the sentence that lists all attribute names in an error message.
+/// Returns the part of an error message that lists all attribute names.
 fn list_known_names() -> String {
-    let names: Vec<&str> = KNOWN.iter().map(|(name, _, _)| *name).collect();
+    let names: Vec<&str> = KNOWN_ATTRIBUTES.iter().map(|(name, _, _)| *name).collect();
     format!("Attributes: {}", names.join(", "))
 }
 
@@ -379,7 +385,7 @@ mod tests {
 
     #[test]
     fn listed_values_are_valid_filters() {
-        for (name, attribute, format) in KNOWN {
+        for (name, attribute, format) in KNOWN_ATTRIBUTES {
             let value = match format {
                 ValueFormat::Bool => Value::Bool(true),
                 ValueFormat::Text => Value::from(&b"some text"[..]),

@@ -4,8 +4,8 @@
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-/// The member names, separated by spaces, in the order in which the examples of the AWS CloudHSM User Guide
-/// have them. Members that aren't listed follow in alphabetical order.
+/// The member names, separated by spaces and ordered as in the examples of the AWS CloudHSM User Guide.
+/// Members that aren't listed follow in alphabetical order.
 const ORDER: &str = "\
     matched_keys total_key_count returned_key_count next_token public_key private_key key \
     payload_key_reference wrapping_key_reference iv wrapped_key_data \

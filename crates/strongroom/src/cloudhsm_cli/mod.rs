@@ -27,7 +27,7 @@ const ABOUT: &str = "Strongroom's stand-in for the CloudHSM CLI";
 /// The top-level commands of `strongroom` that cloudhsm-cli has too.
 const SHARED_COMMANDS: [&str; 9] =
     ["cluster", "crypto", "interactive", "key", "login", "logout", "quit", "quorum", "user"];
-/// The subcommands that only `strongroom` has, each with the name of its parent command.
+/// The subcommands that only `strongroom` has, as pairs of the parent command and the subcommand.
 const EXTENSION_COMMANDS: [(&str, &str); 10] = [
     ("cluster", "certificates"),
     ("cluster", "delete"),
@@ -40,7 +40,7 @@ const EXTENSION_COMMANDS: [(&str, &str); 10] = [
     ("quorum", "request"),
     ("user", "reset-password"),
 ];
-/// The options that only `strongroom` has, which the help hides.
+/// The options that only `strongroom` has. They are still accepted in this mode, but hidden from the help.
 const EXTENSION_OPTIONS: [&str; 5] = ["home", "human", "json", "login-role", "login-username"];
 
 /// The value of `--config`, once the command line has been parsed.
@@ -55,8 +55,10 @@ pub(crate) fn is_invoked() -> bool {
     *IS_INVOKED
 }
 
-/// Parses the command line. As in AWS's tool, an invalid one makes the process print clap's message and exit
-/// with code 2.
+/// Parses the command line, and records `--config` for [`config`].
+///
+/// If clap rejects the command line, this function doesn't return. As in AWS's tool, the process prints
+/// clap's message and exits with code 2.
 pub(crate) fn parse_command_line(arguments: &[OsString]) -> Result<args::Command, clap::Error> {
     let config_option = Arg::new("config")
         .long("config")
@@ -95,14 +97,15 @@ pub(crate) fn command() -> Command {
 /// Returns a copy of a command without the [`EXTENSION_COMMANDS`]. Clap can't remove a subcommand, so an
 /// affected parent command is rebuilt from its other subcommands.
 fn without_extension_commands(parent: &Command) -> Command {
-    let Some((name, _)) = EXTENSION_COMMANDS.into_iter().find(|(name, _)| *name == parent.get_name()) else {
+    let affected = EXTENSION_COMMANDS.into_iter().find(|(name, _)| *name == parent.get_name());
+    let Some((parent_name, _)) = affected else {
         return parent.clone().mut_subcommands(|subcommand| without_extension_commands(&subcommand));
     };
 
     let kept = parent
         .get_subcommands()
-        .filter(|subcommand| !EXTENSION_COMMANDS.contains(&(name, subcommand.get_name())));
-    Command::new(name)
+        .filter(|subcommand| !EXTENSION_COMMANDS.contains(&(parent_name, subcommand.get_name())));
+    Command::new(parent_name)
         .about(parent.get_about().cloned().unwrap_or_default())
         .subcommand_required(true)
         .arg_required_else_help(true)

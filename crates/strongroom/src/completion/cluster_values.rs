@@ -42,7 +42,8 @@ pub(super) enum Query {
 /// report the problem when the user runs it.
 pub(super) fn find(selector: ClusterSelector, query: Query) -> Vec<Candidate> {
     let (sender, receiver) = mpsc::channel();
-    // The thread isn't joined, because the daemon may never respond.
+    // The thread isn't joined, because the daemon may never respond. If it can't be spawned, `sender` is
+    // dropped and the result is empty.
     let _ = thread::Builder::new().spawn(move || drop(sender.send(run_query(&selector, query))));
     receiver.recv_timeout(QUERY_TIMEOUT).ok().flatten().unwrap_or_default()
 }
@@ -88,10 +89,12 @@ fn backups(home: &Home) -> Option<Vec<Candidate>> {
 
 fn users(selector: &ClusterSelector, role: Option<Role>) -> Option<Vec<Candidate>> {
     let session = SessionManager::single_command().connect(selector).ok()?;
-    // Listing the nodes fails at once if none is running, whereas `ListUsers` would wait for a node to start.
+    // Fail early if no node is running. Listing the nodes fails at once in that case, whereas `ListUsers`
+    // would wait for a node to start.
     session.nodes().ok()?;
 
     let mut users = session.call(&Request::ListUsers).ok()?.into_users().ok()?;
+    // CloudHSM's internal appliance user is left out, because clients can't log in as that user.
     users.retain(|user| user.role != Role::Appliance && role.is_none_or(|role| user.role == role));
     Some(users.iter().map(|user| Candidate::new(user.name.to_string(), Some(user.role))).collect())
 }
@@ -101,8 +104,8 @@ fn key_labels(home: &Home, selector: &ClusterSelector, prefix: String) -> Option
         ControlRequest::Keys { cluster: selected_cluster(home, selector)?, by_label: true, begins: prefix };
     let mut keys: Vec<ObjectSummary> = call(home, request).ok()?;
 
-    // The daemon replaces bytes that aren't UTF-8 with U+FFFD, so a filter with such a label would match no
-    // key.
+    // Labels with U+FFFD aren't offered. The daemon substitutes that character for invalid UTF-8, so a filter
+    // with the resulting label would match no key.
     keys.retain(|key| !key.label.is_empty() && !key.label.contains(char::REPLACEMENT_CHARACTER));
     Some(keys.into_iter().map(|key| Candidate::plain(key.label)).collect())
 }

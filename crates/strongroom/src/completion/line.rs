@@ -9,7 +9,7 @@ pub(crate) struct Line {
     pub(crate) words: Vec<String>,
     /// The unfinished word at the cursor, without quotes.
     pub(crate) partial: String,
-    /// The byte offset in the line at which the unfinished word starts.
+    /// The byte offset in the line at which the unfinished word starts, including any opening quote.
     pub(crate) partial_start: usize,
     /// The quotation mark that is still open at the cursor.
     open_quote: Option<char>,
@@ -34,6 +34,8 @@ impl Line {
                     line.partial.extend(characters.next().map(|(_, escaped)| escaped))
                 }
                 (None, ' ' | '\t' | '\n') => {
+                    // Repeated white space doesn't add a word, but `''` adds an empty one. So this tests the
+                    // offset instead of `partial`.
                     if offset > line.partial_start {
                         line.words.push(mem::take(&mut line.partial));
                     }
@@ -60,6 +62,7 @@ impl Line {
     /// bash drops a quotation mark at the start of an insertion, and would then read the rest as commands.
     pub(crate) fn quoted(&self, text: &str) -> Option<String> {
         if let Some(quote) = self.open_quote {
+            // Inside double quotes, bash replaces `!` and the following text with a line from its history.
             let has_history_expansion = quote == '"' && text.contains('!');
             if text.contains(quote) || has_history_expansion {
                 return None;
@@ -87,6 +90,7 @@ impl Line {
 
 /// Expands `~`, `$NAME` and `${NAME}` in one word. `lookup` returns the value of a variable.
 fn expand(word: &str, lookup: impl Fn(&str) -> Option<String>) -> String {
+    // A `~` at the start of the word, or after the `=` of an option, is first rewritten as `$HOME`.
     let word = match word.strip_prefix('~') {
         Some(rest) => format!("${{HOME}}{rest}"),
         None => word.replacen("=~/", "=$HOME/", 1),

@@ -1,8 +1,8 @@
 //! Tab completion of command lines, for shells and for interactive mode.
 //!
-//! `clap_complete` also has dynamic completion, but it doesn't suit this command: its interface is unstable,
-//! inserted values must be quoted for bash, and completing a value here depends on other options, such as
-//! `--home`.
+//! This module doesn't use the dynamic completion of `clap_complete`, for three reasons. That interface is
+//! unstable, inserted values must be quoted for bash, and the candidates for a value depend on other options,
+//! such as `--home`.
 
 mod cluster_values;
 mod line;
@@ -21,7 +21,7 @@ use crate::args::{ClusterSelector, HomeOption};
 pub(crate) enum Candidates {
     /// Complete words, after which the next word starts.
     Words(Vec<Candidate>),
-    /// Beginnings of a word that the user continues, such as `attr.label=`.
+    /// Partial words that the user goes on typing, such as `attr.label=`.
     Prefixes(Vec<Candidate>),
     /// File names, which the shell or the line editor completes by itself.
     Files,
@@ -73,17 +73,20 @@ pub(crate) fn complete(
         state.advance(word);
     }
 
-    // Users choose labels, so a candidate can contain control characters. A terminal would interpret them,
-    // and a line feed would run the command.
     let mut candidates = state.candidates(partial);
+
+    // Candidates with control or invisible characters are dropped, because any user can put those into a key
+    // label. A terminal would interpret them, and a line feed would run the command.
     if let Candidates::Words(list) | Candidates::Prefixes(list) = &mut candidates {
         list.retain(|candidate| candidate.text.starts_with(partial) && !candidate.text.contains(is_hidden));
     }
     candidates
 }
 
-/// Splits the words of a shell's command line, such as `STRONGROOM_HOME=/a strongroom key`. Returns the home
-/// directory that leading assignments or the environment select, and the arguments after the program's name.
+/// Splits the words of a shell's command line, such as `STRONGROOM_HOME=/a strongroom key`.
+///
+/// Returns the default selector and the arguments after the program's name. The selector's home directory
+/// comes from the leading variable assignments, or from the environment.
 pub(crate) fn split_shell_words(words: &[String]) -> (ClusterSelector, &[String]) {
     let assignment_count = words.iter().take_while(|word| word.contains('=')).count();
     let (assignments, command_line) = words.split_at(assignment_count);
@@ -153,6 +156,8 @@ impl<'a> ParseState<'a> {
             self.path.push(subcommand.get_name());
             self.command = subcommand;
         } else {
+            // The word is positional. If it starts the user's program, as in `run pytest`, no later word is
+            // one of Strongroom's options.
             self.is_after_options = self.next_positional().is_some_and(Arg::is_trailing_var_arg_set);
             self.positional_count += 1;
         }
@@ -182,6 +187,7 @@ impl<'a> ParseState<'a> {
     /// Returns the candidates for the next word. They aren't filtered by `partial` yet.
     fn candidates(&self, partial: &str) -> Candidates {
         // The words after the user's program, as in `strongroom run pytest`, are that program's arguments.
+        // Their meaning is unknown here, so file names are offered.
         if self.is_after_options && self.positional_count > 0 {
             return Candidates::Files;
         }
@@ -220,9 +226,10 @@ impl<'a> ParseState<'a> {
     /// Returns the option with a name such as `--cluster-id` or `-a`, if that option takes a value.
     fn find_value_option(&self, name: &str) -> Option<&'a Arg> {
         self.command.get_arguments().filter(|option| option.get_action().takes_values()).find(|option| {
-            let long = option.get_long().into_iter().chain(option.get_all_aliases().unwrap_or_default());
-            let short = option.get_short().map(|short| format!("-{short}"));
-            long.map(|long| format!("--{long}")).chain(short).any(|known| known == name)
+            let long_names =
+                option.get_long().into_iter().chain(option.get_all_aliases().unwrap_or_default());
+            let short_name = option.get_short().map(|short| format!("-{short}"));
+            long_names.map(|long| format!("--{long}")).chain(short_name).any(|known| known == name)
         })
     }
 
@@ -230,12 +237,13 @@ impl<'a> ParseState<'a> {
         self.command.get_positionals().nth(self.positional_count)
     }
 
-    /// Returns the last value that the line has for the option with this ID.
+    /// Returns the value of the option with this clap ID. If the option is repeated, the last value wins.
     fn option_value(&self, id: &str) -> Option<&'a str> {
         self.option_values.iter().rev().find(|(option_id, _)| *option_id == id).map(|(_, value)| *value)
     }
 
-    /// Returns the home directory and the cluster that the line selects.
+    /// Returns the home directory and the cluster that the line selects. For a replication, that is the
+    /// source cluster, which has the keys and users to complete.
     fn selector(&self) -> ClusterSelector {
         let home = self.option_value("home").map(PathBuf::from).or_else(|| self.defaults.home.home.clone());
         let cluster = self

@@ -21,7 +21,8 @@ pub(super) fn candidates(state: &ParseState<'_>, option: &Arg, partial: &str) ->
         (["run" | "explore" | "import", ..], "cluster") | (["user", "create"], "username") => plain_words([]),
         (_, "cluster" | "source_cluster_id" | "destination_cluster_id") => query(state, Query::Clusters),
         (["probe", "compare"], _) => Candidates::Files,
-        // A value that can't become the name of a built-in profile must be the path of a twin's file.
+        // `--profile` also accepts the path of a twin file, which describes a device to imitate. Files are
+        // offered once the typed text can't be the start of a built-in name.
         (_, "profile") if !PROFILES.iter().any(|name| name.starts_with(partial)) => Candidates::Files,
         (_, "node") => query(state, Query::Nodes),
         (["backup", _], "id") => query(state, Query::Backups),
@@ -58,9 +59,9 @@ fn candidates_by_value_name(state: &ParseState<'_>, option: &Arg, partial: &str)
     }
 }
 
-/// Returns an option's [`fixed_values`], followed by the possible values that clap's definition lists.
+/// Returns an option's [`known_values`], followed by the possible values that clap's definition lists.
 fn enumerated_values(command: &str, option: &Arg) -> Candidates {
-    let mut candidates: Vec<_> = fixed_values(command, option).into_iter().map(Candidate::plain).collect();
+    let mut candidates: Vec<_> = known_values(command, option).into_iter().map(Candidate::plain).collect();
     for value in option.get_possible_values() {
         if !value.is_hide_set() {
             candidates.push(Candidate::new(value.get_name(), value.get_help()));
@@ -69,9 +70,9 @@ fn enumerated_values(command: &str, option: &Arg) -> Candidates {
     Candidates::Words(candidates)
 }
 
-/// Returns the values to offer for an option that has a fixed set. Clap's definition doesn't list them,
-/// because the options' own parsers report an invalid value better than clap would.
-fn fixed_values(command: &str, option: &Arg) -> Vec<&'static str> {
+/// Returns the values to offer for an option of the subcommand `command`. These options have custom parsers
+/// for the sake of better error messages, so clap's definition doesn't know their values.
+fn known_values(command: &str, option: &Arg) -> Vec<&'static str> {
     match (command, option.get_id().as_str()) {
         (_, "profile") => PROFILES.into(),
         (_, "hsm_type" | "capacity") => vec!["hsm1.medium", "hsm2m.medium"],
@@ -123,10 +124,10 @@ fn name_value_pair(
     }
 }
 
-/// Returns the users who have the role that the line passes to the option `role_id`. If the line has no valid
-/// role, all users are returned.
-fn users_with_role(state: &ParseState<'_>, role_id: &str) -> Candidates {
-    let role = state.option_value(role_id).and_then(|role| role.parse().ok());
+/// Returns the users with the role that the command line specifies in the option `role_option_id`. If it
+/// specifies no valid role, all users are returned.
+fn users_with_role(state: &ParseState<'_>, role_option_id: &str) -> Candidates {
+    let role = state.option_value(role_option_id).and_then(|role| role.parse().ok());
     query(state, Query::Users(role))
 }
 
@@ -156,7 +157,7 @@ mod tests {
     fn check(command: &Command) -> usize {
         let mut count = command.get_subcommands().map(check).sum();
         for option in command.get_arguments() {
-            for value in fixed_values(command.get_name(), option) {
+            for value in known_values(command.get_name(), option) {
                 let alone = Arg::new("alone").value_parser(option.get_value_parser().clone());
                 let parsed = Command::new("").arg(alone).try_get_matches_from(["", value]);
                 assert!(parsed.is_ok(), "{} {value}: {parsed:?}", option.get_id());

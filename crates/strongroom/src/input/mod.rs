@@ -51,6 +51,8 @@ fn read_line(
     }
 
     let encoding = detected_encoding.unwrap_or(Encoding::Utf8);
+
+    // A UTF-8 byte-order mark is kept (see `next_line`), and a UTF-16 one is skipped.
     let bom_len = if encoding == Encoding::Utf8 { 0 } else { Encoding::detect(&bytes).1 };
     let mut line = encoding
         .decode(&bytes[bom_len..])
@@ -68,7 +70,12 @@ fn read_line_bytes(
     detected_encoding: &mut Option<Encoding>,
 ) -> io::Result<Zeroizing<Vec<u8>>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(LINE_CAPACITY));
-    while reader.by_ref().take((MAX_LINE_LEN + 1 - bytes.len()) as u64).read_until(b'\n', &mut bytes)? > 0 {
+    loop {
+        // The limit keeps endless input without a line feed from exhausting the memory.
+        let read_limit = (MAX_LINE_LEN + 1 - bytes.len()) as u64;
+        if reader.by_ref().take(read_limit).read_until(b'\n', &mut bytes)? == 0 {
+            break;
+        }
         if bytes.len() >= MAX_LINE_LEN {
             let message = format!("a line has more than {} MiB", MAX_LINE_LEN >> 20);
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
@@ -76,7 +83,7 @@ fn read_line_bytes(
 
         let encoding = *detected_encoding.get_or_insert_with(|| Encoding::detect(&bytes).0);
         if encoding == Encoding::Utf16Le && bytes.len() % 2 == 1 {
-            // The read has stopped in the middle of a UTF-16 code unit, whose second byte is still missing.
+            // The read has stopped in the middle of a UTF-16 code unit, so read the unit's second byte.
             reader.by_ref().take(1).read_to_end(&mut bytes)?;
         }
 

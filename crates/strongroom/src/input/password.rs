@@ -16,11 +16,11 @@ use crate::{cloudhsm_cli, input};
 
 /// The maximum length of a PIN (`user:password`) that all common PKCS#11 clients accept, in bytes.
 pub(crate) const PORTABLE_PIN_LEN: usize = 31;
-/// The default length of a generated password, which has 119 bits of entropy.
-const GENERATED_LENGTH: usize = 20;
-/// The minimum length of a generated password that is shortened for a long user name, which has 71 bits of
+/// The default length of a generated password. It provides 119 bits of entropy.
+const DEFAULT_GENERATED_LEN: usize = 20;
+/// The minimum length to which a generated password is shortened for a long user name. It provides 71 bits of
 /// entropy.
-const MIN_GENERATED_LENGTH: usize = 12;
+const MIN_GENERATED_LEN: usize = 12;
 const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
 thread_local! {
@@ -32,8 +32,8 @@ thread_local! {
 #[derive(Clone)]
 pub(crate) struct PasswordArg {
     argument: Zeroizing<String>,
-    /// The password from standard input, once it has been read. Clones share it, so that one line of input
-    /// serves all tokens of a seed.
+    /// The password from standard input, once it has been read. Clones share it, so that the line is read
+    /// only once even if `--seed` creates several clusters with this password.
     stdin_line: Arc<OnceLock<Zeroizing<String>>>,
 }
 
@@ -110,9 +110,15 @@ pub(crate) fn looks_generated(user: &UserName, password: &str) -> bool {
     password.len() == generated_length(user) && password.bytes().all(|byte| ALPHABET.contains(&byte))
 }
 
+/// Returns the length of a user's generated password. The default length is reduced if that makes the PIN fit
+/// into [`PORTABLE_PIN_LEN`] without making the password weak.
 fn generated_length(user: &UserName) -> usize {
-    let available = PORTABLE_PIN_LEN.saturating_sub(user.as_str().len() + 1);
-    if (MIN_GENERATED_LENGTH..GENERATED_LENGTH).contains(&available) { available } else { GENERATED_LENGTH }
+    let available = PORTABLE_PIN_LEN.saturating_sub(user.as_str().len() + ":".len());
+    if (MIN_GENERATED_LEN..DEFAULT_GENERATED_LEN).contains(&available) {
+        available
+    } else {
+        DEFAULT_GENERATED_LEN
+    }
 }
 
 /// Prompts for a password at the terminal, without echo. `description` completes the prompt "Enter …".
@@ -122,10 +128,11 @@ pub(crate) fn ask(description: &str) -> Result<Zeroizing<String>, CliError> {
 
 fn prompt(verb: &str, description: &str) -> Result<Zeroizing<String>, CliError> {
     let mut terminal = SecretInput::open().map_err(|_| no_terminal_error(description))?;
-    let typed = write!(terminal, "{verb} {description}: ").and_then(|()| read_typed(&mut terminal));
+    let typed = write!(terminal, "{verb} {description}: ").and_then(|()| read_edited_line(&mut terminal));
 
-    // Echo must be turned on again even if reading has failed.
+    // Echo must be turned on again even if reading has failed, so the errors are checked afterwards.
     let restored = terminal.restore();
+    // The user's Enter wasn't echoed, so the prompt's line is ended here.
     let _ = writeln!(terminal);
     restored.map_err(|_| no_terminal_error(description))?;
 
@@ -156,7 +163,7 @@ pub(crate) fn read_new(
 }
 
 /// Removes the byte-order mark and the line endings that a file can add to a password. See
-/// [`password::typed`].
+/// [`password::normalize`].
 pub(crate) fn trimmed(raw: &str) -> Zeroizing<String> {
     // Only whole characters are removed, so the conversion back to a string is lossless.
     let bytes = password::normalize(raw.as_bytes());
@@ -169,7 +176,7 @@ pub(crate) fn blob(password: &str) -> Blob {
 }
 
 /// Reads a line from a terminal in raw mode, and handles the standard editing keys.
-fn read_typed(terminal: &mut impl Read) -> io::Result<Zeroizing<String>> {
+fn read_edited_line(terminal: &mut impl Read) -> io::Result<Zeroizing<String>> {
     const CTRL_C: u8 = 3;
     const CTRL_D: u8 = 4;
     const BACKSPACE: u8 = 8;
@@ -177,7 +184,7 @@ fn read_typed(terminal: &mut impl Read) -> io::Result<Zeroizing<String>> {
     const DELETE: u8 = 0x7f;
 
     let mut line = Zeroizing::new(String::with_capacity(LINE_CAPACITY));
-    let mut partial_character = Zeroizing::new(Vec::with_capacity(4));
+    let mut partial_character = Zeroizing::new(Vec::with_capacity(char::MAX_LEN_UTF8));
     loop {
         let mut byte = [0];
         match terminal.read(&mut byte) {
@@ -216,7 +223,7 @@ mod tests {
     #[test]
     fn made_up_passwords_are_letters_and_digits_and_differ() {
         let (one, other) = (generate(&UserName::first_user()), generate(&UserName::first_user()));
-        assert_eq!(one.len(), GENERATED_LENGTH);
+        assert_eq!(one.len(), DEFAULT_GENERATED_LEN);
         assert!(one.bytes().all(|byte| byte.is_ascii_alphanumeric()));
         assert_ne!(*one, *other);
     }
@@ -230,7 +237,7 @@ mod tests {
 
     #[test]
     fn password_prompt_supports_backspace_and_cancel() {
-        let typed = |keys: &[u8]| read_typed(&mut &keys[..]).map(|line| line.to_string());
+        let typed = |keys: &[u8]| read_edited_line(&mut &keys[..]).map(|line| line.to_string());
         assert_eq!(typed(b"wrong\x15s\xc3\xa9x\x7fcre\x08et\nmore").unwrap(), "s\u{e9}cret");
         assert_eq!(typed(b"\x7fa\x04").unwrap(), "a");
         assert_eq!(typed(b"half\x03").unwrap_err().to_string(), "it was canceled");

@@ -21,9 +21,9 @@ pub(crate) fn ask(question: &str) -> Result<String, CliError> {
 
 /// Prompts for the path of a file. An empty reply is an error.
 pub(crate) fn ask_path(question: &str) -> Result<PathBuf, CliError> {
-    let answer = ask(question)?;
-    if answer.is_empty() {
+    let reply = ask(question)?;
+    if reply.is_empty() {
         return Err(CliError::new(ErrorCode::Usage, format!("{question:?} needs the path of a file")));
     }
-    Ok(answer.into())
+    Ok(reply.into())
 }

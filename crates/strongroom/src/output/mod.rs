@@ -21,7 +21,12 @@ use crate::args::OutputFormat;
 use crate::cloudhsm_cli;
 use crate::error::{CliError, ErrorCode, Hint};
 
-/// The output of a command that ran to its end.
+/// The `error_code` in the JSON output of a successful command.
+const JSON_SUCCESS: u8 = 0;
+/// The `error_code` in the JSON output of a failed command.
+const JSON_FAILURE: u8 = 1;
+
+/// The output of a command that didn't fail with a [`CliError`].
 #[derive(Debug)]
 pub(crate) enum Output {
     /// A result in both formats. The JSON is printed as `{"error_code":0,"data":...}`.
@@ -72,8 +77,8 @@ impl Printer {
 
     /// Returns the printer for one line of interactive mode.
     ///
-    /// A line without `--json` or `--human` inherits this printer's format. Unless the line was typed at a
-    /// terminal, standard output is treated as a pipe.
+    /// A line without `--json` or `--human` inherits this printer's format. `is_typed` is whether the user
+    /// typed the line at a terminal. If not, standard output is treated as a pipe.
     pub(crate) fn for_line(self, line_format: OutputFormat, is_typed: bool) -> Self {
         if self.json_style == JsonStyle::CloudHsmCli {
             return self;
@@ -113,7 +118,8 @@ impl Printer {
 
     /// Prints clap's message about an invalid command line, and refers the user to `help_command`.
     pub(crate) fn print_usage_error(self, clap_message: &str, help_command: &str) {
-        // `--home` is a global option. If its environment variable is set, clap lists it in the usage line.
+        // Clap lists `--home` in the usage line whenever its environment variable is set. The user didn't
+        // type it, so it's removed, along with clap's own prefix and reference to the help.
         let text = clap_message.replace(" --home <DIR>", "");
         let text = text.strip_prefix("error: ").unwrap_or(&text);
         let text = text.split("\n\nFor more information").next().unwrap_or(text);
@@ -135,7 +141,7 @@ impl Printer {
             Output::TextAndJson { text, .. } if self.is_text() => write_stdout(&text),
             Output::TextAndJson { mut data, .. } => {
                 suggestions::complete_json(&mut data);
-                write_stdout(&format_json(0, &data, None, self.json_style))
+                write_stdout(&format_json(JSON_SUCCESS, &data, None, self.json_style))
             }
             Output::Text(text) => write_stdout(&text),
             Output::Nothing => flush_stdout(),
@@ -149,7 +155,7 @@ impl Printer {
             print_error_text(&error.to_string(), [], error.hint());
         } else {
             let message = suggestions::complete(&error.to_string());
-            write_stdout(&format_json(1, &message.into(), error.hint(), self.json_style));
+            write_stdout(&format_json(JSON_FAILURE, &message.into(), error.hint(), self.json_style));
         }
     }
 }
@@ -207,6 +213,7 @@ fn format_json(error_code: u8, data: &Value, hint: Option<&Hint>, style: JsonSty
             format!("{{\"error_code\":{error_code},\"data\":{data}{hint_member}}}\n")
         }
         JsonStyle::Pretty => {
+            // The hint is appended to the data, so that `indented_envelope` indents both.
             let hint_member = hint.map(|hint| format!(",\n\"remedy\": {hint}")).unwrap_or_default();
             indented_envelope(error_code, &format!("{data:#}{hint_member}"))
         }

@@ -22,6 +22,8 @@ thread_local! {
 /// Records the home directory and the cluster that a command line selects.
 pub(crate) fn set_target(matches: &ArgMatches) {
     let creates_cluster = matches!(matches.subcommand_name(), Some("up" | "run" | "explore"));
+
+    // The options are read from the innermost subcommand.
     let mut command = matches;
     while let Some((_, subcommand)) = command.subcommand() {
         command = subcommand;
@@ -30,8 +32,8 @@ pub(crate) fn set_target(matches: &ArgMatches) {
     let home = command.try_get_one::<PathBuf>("home").ok().flatten().cloned();
     let is_home_in_environment = env::var_os("STRONGROOM_HOME").map(PathBuf::from) == home;
 
-    // The default name of a new cluster isn't a selection. Any other default value of `--cluster` is the
-    // cluster that the user has selected for interactive mode.
+    // In a command that creates a cluster, the default of `--cluster` is just a name for the new cluster, so
+    // it's ignored. In other commands, a default is the cluster that was selected for interactive mode.
     let mut cluster = command.try_get_one::<String>("cluster").ok().flatten().cloned();
     if creates_cluster && command.value_source("cluster") == Some(ValueSource::DefaultValue) {
         cluster = None;
@@ -40,10 +42,10 @@ pub(crate) fn set_target(matches: &ArgMatches) {
     TARGET.set(CommandTarget { home, is_home_in_environment, cluster });
 }
 
-/// Returns the full command line for `words`, such as `strongroom key list --cluster payments` for
+/// Returns the full command line for `arguments`, such as `strongroom key list --cluster payments` for
 /// `key list`.
-pub(crate) fn command(words: &str) -> String {
-    TARGET.with_borrow(|target| target.command(words))
+pub(crate) fn command(arguments: &str) -> String {
+    TARGET.with_borrow(|target| target.command(arguments))
 }
 
 /// Adds `--home` and `--cluster`, where needed, to each `` `strongroom …` `` command in a message.
@@ -53,9 +55,11 @@ pub(crate) fn complete(message: &str) -> String {
 
 /// Applies [`complete`] to all messages in a JSON result.
 pub(crate) fn complete_json(result: &mut Value) {
-    complete_recursively(result, false);
+    let is_message = false;
+    complete_recursively(result, is_message);
 }
 
+/// `is_message` is whether `value` belongs to one of the [`MESSAGE_MEMBERS`].
 fn complete_recursively(value: &mut Value, is_message: bool) {
     match value {
         Value::String(text) if is_message => *text = complete(text),

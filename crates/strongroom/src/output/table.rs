@@ -1,18 +1,21 @@
 //! Lays out tables so that they fit the terminal.
 //!
-//! List the important columns of a table first: a narrow terminal drops columns from the right.
+//! List the important columns of a table first: a narrow terminal drops columns from the right. Widths are
+//! measured in terminal cells, of which most characters take one.
 
 use unicode_width::UnicodeWidthStr;
 
 use super::text::{Color, GAP, Text, abbreviated, shortened, wrapped};
 
-/// The width in cells that label and wrapped columns keep until all optional columns have been dropped.
+/// Label and wrapped columns aren't narrowed below this width until all optional columns have been dropped.
 const PREFERRED_MIN_WIDTH: usize = 32;
-/// The width in cells below which label and wrapped columns are never narrowed.
+/// Label and wrapped columns are never narrowed below this width.
 const MIN_WIDTH: usize = 10;
-/// The width in cells up to which a label never counts as unusually long. A UUID has 36 characters, and a
-/// SHA-1 digest in hexadecimal with `0x` has 42.
+/// A label of up to this width never counts as an outlier. A UUID has 36 characters, and a SHA-1 digest in
+/// hexadecimal with `0x` has 42.
 const MAX_ORDINARY_LABEL_WIDTH: usize = 42;
+/// A column that ignores its outliers still leaves them this width.
+const MIN_OUTLIER_WIDTH: usize = 2 * MIN_WIDTH;
 
 /// A column's heading, and how the column adapts to a terminal that is too narrow.
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +26,7 @@ pub(crate) enum Column {
     Label(&'static str),
     /// Long values are wrapped onto several lines.
     Wrapped(&'static str),
-    /// The column is dropped silently.
+    /// The column is dropped first, and without a notice below the table.
     Optional(&'static str),
 }
 
@@ -51,7 +54,7 @@ impl Row {
         Self { cells: cells.collect(), color: Color::Default, note: None }
     }
 
-    /// Creates a row from one value of any type for each column.
+    /// Creates a row from one value for each column. The values can have different types.
     pub(crate) fn new(cells: &[&dyn ToString]) -> Self {
         Self::from_cells(cells.iter().map(|cell| cell.to_string()))
     }
@@ -156,8 +159,8 @@ struct SizedColumn {
 }
 
 impl SizedColumn {
-    /// Sizes a column for its widest cell. Label and optional columns ignore cells that are much wider than
-    /// the median, so that one long label doesn't widen every row.
+    /// Sizes a column for its widest cell. Label and optional columns ignore outliers, which are much wider
+    /// than the median, so that one long label doesn't widen every row.
     fn new(index: usize, kind: Column, rows: &[Row]) -> Self {
         let mut cell_widths: Vec<usize> = rows.iter().map(|row| row.cells[index].width()).collect();
         cell_widths.sort_unstable();
@@ -167,7 +170,7 @@ impl SizedColumn {
             let median = cell_widths[(cell_widths.len() - 1) / 2];
             let outlier_threshold = (2 * median).max(MAX_ORDINARY_LABEL_WIDTH);
             let widest_ordinary = cell_widths.iter().rfind(|width| **width <= outlier_threshold);
-            width = width.min(widest_ordinary.copied().unwrap_or(0).max(2 * MIN_WIDTH));
+            width = width.min(widest_ordinary.copied().unwrap_or(0).max(MIN_OUTLIER_WIDTH));
         }
 
         Self { index, kind, width: width.max(kind.heading().len()) }
@@ -187,6 +190,7 @@ impl SizedColumn {
 /// Drops and narrows columns until a line fits into `line_width` cells, or only one column is left. Returns
 /// the headings of the dropped columns that weren't optional.
 fn shrink_to_fit(layout: &mut Vec<SizedColumn>, line_width: usize) -> Vec<&'static str> {
+    // Optional columns are dropped first, starting from the right.
     while table_width(layout, PREFERRED_MIN_WIDTH) > line_width
         && let Some(last_optional) =
             layout.iter().rposition(|column| matches!(column.kind, Column::Optional(_)))
@@ -194,6 +198,7 @@ fn shrink_to_fit(layout: &mut Vec<SizedColumn>, line_width: usize) -> Vec<&'stat
         layout.remove(last_optional);
     }
 
+    // Other columns are dropped only if the table doesn't fit even at the minimum width.
     let mut dropped_headings = Vec::new();
     while layout.len() > 1
         && table_width(layout, MIN_WIDTH) > line_width

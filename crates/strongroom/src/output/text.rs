@@ -19,6 +19,8 @@ pub(super) const GAP: &str = "  ";
 const ELLIPSIS: &str = "...";
 /// The maximum width of a key's label inside a message, in cells.
 const MAX_LABEL_WIDTH: usize = 60;
+const ANSI_RED: &str = "\x1b[31m";
+const ANSI_RESET: &str = "\x1b[0m";
 
 /// The capabilities of the stream that text is printed to.
 #[derive(Clone, Copy, Debug)]
@@ -61,6 +63,7 @@ pub(super) enum Color {
 #[must_use]
 pub(crate) struct Text {
     pub(super) screen: Screen,
+    /// The text so far, with a line feed after each line.
     pub(super) lines: String,
 }
 
@@ -123,7 +126,7 @@ impl Text {
 
     /// Adds an aligned `name  value` line for each field whose value isn't empty. Values are never wrapped.
     pub(crate) fn fields<'n>(self, fields: impl IntoIterator<Item = (&'n str, impl AsRef<str>)>) -> Self {
-        self.fields_within(None, fields)
+        self.push_fields(None, fields)
     }
 
     /// Adds fields like [`Self::fields`], but wraps values that are too long for the terminal.
@@ -132,7 +135,7 @@ impl Text {
         fields: impl IntoIterator<Item = (&'n str, impl AsRef<str>)>,
     ) -> Self {
         let width = self.screen.width;
-        self.fields_within(width, fields)
+        self.push_fields(width, fields)
     }
 
     /// Finishes the output of a command. `data` is printed instead of the text if the output format is JSON.
@@ -149,7 +152,8 @@ impl Text {
         self.hanging_paragraph(indent, &visible(&suggestions::complete(content)), color)
     }
 
-    /// Adds `heading` with `escaped` to its right. Continuation lines are indented by the heading's width.
+    /// Adds `heading` with the text `escaped` to its right, and indents continuation lines by the heading's
+    /// width. The caller must have escaped all control characters.
     fn hanging_paragraph(mut self, heading: &str, escaped: &str, color: Color) -> Self {
         let indent = " ".repeat(heading.width());
         let max_width = self.screen.width.map(|width| width.saturating_sub(indent.len()));
@@ -162,7 +166,8 @@ impl Text {
         self
     }
 
-    fn fields_within<'n>(
+    /// Adds aligned `name  value` lines. Values are wrapped to `line_width`, or not at all if it's `None`.
+    fn push_fields<'n>(
         mut self,
         line_width: Option<usize>,
         fields: impl IntoIterator<Item = (&'n str, impl AsRef<str>)>,
@@ -184,7 +189,7 @@ impl Text {
     /// Appends a line whose control characters the caller has already escaped.
     pub(super) fn push_line(&mut self, escaped: &str, color: Color) {
         if color == Color::Red && self.screen.has_color {
-            self.lines.extend(["\x1b[31m", escaped, "\x1b[0m\n"]);
+            self.lines.extend([ANSI_RED, escaped, ANSI_RESET, "\n"]);
         } else {
             self.lines.extend([escaped, "\n"]);
         }
@@ -235,7 +240,7 @@ pub(super) fn shortened(text: &str, max_width: usize) -> String {
 
 /// Wraps a string at spaces into lines of at most `max_width` cells, and returns at least one line.
 ///
-/// A word or a command in backticks is never split, even if it exceeds the width.
+/// A word, or a whole command in backticks, is never split, even if it exceeds the width.
 pub(super) fn wrapped(text: &str, max_width: Option<usize>) -> Vec<&str> {
     let Some(max_width) = max_width else { return vec![text] };
 

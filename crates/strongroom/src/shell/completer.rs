@@ -66,9 +66,13 @@ impl Highlighter for CommandCompleter {
 
 impl Validator for CommandCompleter {}
 
-/// Converts a candidate into the text that the editor lists, and the quoted text that it inserts.
+/// Converts a candidate into the text that the editor lists, and the quoted text that it inserts. `suffix`
+/// follows the inserted text.
 fn to_pair(candidate: Candidate, suffix: &str) -> Option<Pair> {
     let text = candidate.text;
+
+    // The insertion replaces the whole word including any opening quote, so it's escaped as on an empty line.
+    // On Windows, where a backslash escapes nothing, it's put in quotes instead.
     let quoted = if BACKSLASH_QUOTES { Line::default().quoted(&text)? } else { terminal::quoted(&text) };
     Some(Pair { replacement: quoted + suffix, display: text })
 }

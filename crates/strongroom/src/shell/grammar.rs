@@ -43,8 +43,8 @@ impl Grammar {
     /// Creates a grammar like [`Self::new`] from the commands of another program, such as cloudhsm-cli. Their
     /// help texts are left unchanged.
     pub(crate) fn with_definition(commands: clap::Command, selector: &ClusterSelector) -> Self {
-        // Clap requires `'static` default values. A process creates only one grammar, so the leak is
-        // negligible.
+        // The strings are leaked, because clap requires `'static` default values. A process creates only one
+        // grammar, so the leak is negligible.
         let home =
             selector.home.home.clone().map(|home| &*Box::leak(home.into_os_string().into_boxed_os_str()));
         let cluster = selector.cluster.clone().map(|cluster| &*Box::leak(cluster.into_boxed_str()));
@@ -55,8 +55,8 @@ impl Grammar {
         Self { definition, unbuilt_definition, has_custom_help: false, selector: selector.clone() }
     }
 
-    /// Parses the words of one line. The output format is returned even for an invalid line, to print its
-    /// error.
+    /// Parses the words of one line. The output format is returned even for an invalid line, so that the
+    /// caller can print the error in that format.
     pub(crate) fn parse(&self, words: &[Zeroizing<String>]) -> (OutputFormat, Result<Command, clap::Error>) {
         let words = words.iter().map(|word| word.as_str());
         let mut matches = self.definition.clone().try_get_matches_from(words.clone());

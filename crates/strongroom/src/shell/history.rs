@@ -16,12 +16,13 @@ const PASSWORD_OPTIONS: [&str; 6] =
     ["--password", "--officer", "--officer-password", "--crypto-user", "--pin", "--so-pin"];
 
 /// Returns whether a line may be saved in the history. Empty lines and lines with a secret may not.
-pub(super) fn may_keep(words: &[Zeroizing<String>]) -> bool {
+pub(super) fn may_save(words: &[Zeroizing<String>]) -> bool {
     let has_password = words.iter().enumerate().any(|(index, word)| {
         let next_word = words.get(index + 1).map(|next| next.as_str());
-        passes_password(word, next_word)
+        is_literal_password_option(word, next_word)
     });
-    // The invitation of `join` is secret, and as a positional argument it can be anywhere in the line.
+    // `join` takes a secret invitation as a positional argument, whose place in the line varies. So any line
+    // with the word `join` is left out.
     let may_have_invitation = words.iter().any(|word| word.as_str() == "join");
 
     !words.is_empty() && !has_password && !may_have_invitation
@@ -29,7 +30,7 @@ pub(super) fn may_keep(words: &[Zeroizing<String>]) -> bool {
 
 /// Returns whether `word` is a password option with a literal value, as `--option VALUE` or `--option=VALUE`.
 /// The value `-` isn't secret, because it stands for standard input.
-fn passes_password(word: &str, next_word: Option<&str>) -> bool {
+fn is_literal_password_option(word: &str, next_word: Option<&str>) -> bool {
     let (option, value) = match word.split_once('=') {
         Some((option, value)) => (option, Some(value)),
         None => (word, next_word),
@@ -37,9 +38,9 @@ fn passes_password(word: &str, next_word: Option<&str>) -> bool {
     PASSWORD_OPTIONS.contains(&option) && value.is_some_and(|value| value != "-")
 }
 
-/// Returns the path of the history file, after creating it so that only its owner can read it. Returns `None`
-/// if the file can't be created.
-pub(super) fn file() -> Option<PathBuf> {
+/// Creates the history file if it doesn't exist, so that only its owner can read it, and returns its path.
+/// Returns `None` if the file can't be created.
+pub(super) fn ensure_file() -> Option<PathBuf> {
     create_in(&places::state_directory()?).ok()
 }
 
@@ -57,7 +58,7 @@ mod tests {
 
     #[test]
     fn lines_with_passwords_are_not_kept() {
-        let kept = |line: &str| may_keep(&split(line).unwrap());
+        let kept = |line: &str| may_save(&split(line).unwrap());
         for line in [
             "user create --username bob --role admin --password secret",
             "login --username bob --role admin --password=secret",

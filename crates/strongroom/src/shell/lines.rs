@@ -58,14 +58,14 @@ fn open_editor(grammar: &Grammar) -> Result<LineEditor, ReadlineError> {
     let mut editor = Editor::with_config(config)?;
     editor.set_helper(Some(CommandCompleter::new(grammar.clone())));
 
-    if let Some(file) = history::file() {
+    if let Some(file) = history::ensure_file() {
         // An unreadable history must not keep interactive mode from starting.
         let _ = editor.load_history(&file);
     }
     Ok(editor)
 }
 
-/// Reads a line from the terminal, and adds it to the history unless it contains a password.
+/// Reads a line from the terminal, and adds it to the history unless it contains a secret.
 fn read_from_editor(editor: &mut LineEditor, prompt: &str) -> Result<Option<Zeroizing<String>>, CliError> {
     let line = loop {
         match editor.readline(prompt) {
@@ -79,7 +79,8 @@ fn read_from_editor(editor: &mut LineEditor, prompt: &str) -> Result<Option<Zero
         }
     };
 
-    if split(&line).is_ok_and(|words| history::may_keep(&words)) {
+    // A line that can't be split isn't saved either, because it can't be checked for secrets.
+    if split(&line).is_ok_and(|words| history::may_save(&words)) {
         add_to_history(editor, &line);
     }
     Ok(Some(line))
@@ -87,10 +88,11 @@ fn read_from_editor(editor: &mut LineEditor, prompt: &str) -> Result<Option<Zero
 
 fn add_to_history(editor: &mut LineEditor, line: &str) {
     let is_added = editor.add_history_entry(line).unwrap_or(false);
-    if let Some(file) = history::file()
+    if let Some(file) = history::ensure_file()
         && is_added
     {
-        // Each line is saved immediately, so that it survives a crash of the process.
+        // Each line is saved immediately, so that it survives a crash of the process. An unwritable history
+        // must not keep the command from running.
         let _ = editor.append_history(&file);
     }
 }

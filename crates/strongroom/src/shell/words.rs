@@ -24,8 +24,8 @@ pub(crate) fn split(line: &str) -> Result<Vec<Zeroizing<String>>, CliError> {
             continue;
         }
 
-        // With the capacity of the whole line, a word is never reallocated, which would leave a copy in
-        // memory.
+        // Reserving the length of the whole line prevents reallocation, which would leave an unwiped copy of
+        // a password in memory.
         let word = current_word.get_or_insert_with(|| Zeroizing::new(String::with_capacity(line.len())));
         match character {
             '\'' | '"' => read_quoted(&mut characters, character, word)?,

@@ -20,9 +20,12 @@ pub(super) const DEFAULT_HEADING: &str = "Options";
 /// The heading of the options that nearly every command has.
 pub(super) const COMMON_HEADING: &str = "Common options";
 
-/// The groups that end every help, because many commands have these options, but users rarely need them.
+/// The groups that come last in every help, because many commands have these options, but users rarely need
+/// them.
 const TRAILING_GROUPS: [Group; 2] =
     [("Login", "login-username login-role"), (COMMON_HEADING, "cluster json human home")];
+
+// The option groups of particular commands. `option_groups` maps the commands to them.
 
 const NEW_CLUSTER: &[Group] = &[
     ("Cluster", "cluster token-label seed nodes profile weak-defaults"),

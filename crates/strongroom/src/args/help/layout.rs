@@ -70,8 +70,8 @@ pub(super) fn fill<'a>(
     lines
 }
 
-/// Splits a command line where it can be wrapped: before each option, and before a pipe. An option stays with
-/// its value, and neither a quoted string nor the command after the pipe is split.
+/// Splits a command line where it can be wrapped: before each option, and before a pipe. An option is kept
+/// together with its value, and neither a quoted string nor the command after the pipe is split.
 pub(super) fn split_before_options(line: &str) -> Vec<&str> {
     let mut parts = Vec::new();
     let mut start = 0;
@@ -85,7 +85,8 @@ pub(super) fn split_before_options(line: &str) -> Vec<&str> {
             line.as_bytes()[offset..],
             [b' ', b'-', b'-' | b'A'..=b'z', ..] | [b' ', b'|', ..] | [b' ', b'<', b'-', ..]
         );
-        if precedes_part && !is_quoted && !line[start..].starts_with('|') {
+        let is_after_pipe = line[start..].starts_with('|');
+        if precedes_part && !is_quoted && !is_after_pipe {
             parts.push(&line[start..offset]);
             start = offset + 1;
         }
@@ -122,12 +123,15 @@ fn wrap_example(example: &str, width: usize) -> Vec<String> {
     }
 
     let parts = split_before_options(example);
+    // The second word is checked too, because a variable assignment can precede the program's name.
     let is_for_shell = example.split(' ').take(2).any(|word| ["strongroom", "openssl"].contains(&word));
     if is_for_shell {
-        vec![fill(parts, EXAMPLE_INDENT, CONTINUATION_INDENT, width - " \\".len()).join(" \\\n")]
+        let lines = fill(parts, EXAMPLE_INDENT, CONTINUATION_INDENT, width - " \\".len());
+        vec![lines.join(" \\\n")]
     } else if parts.len() > 1 {
         fill(parts, EXAMPLE_INDENT, CONTINUATION_INDENT, width)
     } else {
+        // The example has no options, so it's wrapped at any space.
         fill(example.split(' '), EXAMPLE_INDENT, EXAMPLE_INDENT, width)
     }
 }

@@ -44,6 +44,7 @@ pub(crate) fn with_help_or_tip(
 ) -> clap::Error {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            // Parsing again with Strongroom's help attached makes clap select the right subcommand's help.
             with_rendered_help(definition()).try_get_matches_from(words).err().unwrap_or(error)
         }
         ErrorKind::InvalidSubcommand => {
@@ -80,15 +81,22 @@ fn with_unknown_command_tip(error: clap::Error, root: &Command, words: &[OsStrin
 
 /// Replaces clap's help with Strongroom's own, in a command and all of its subcommands.
 fn with_rendered_help(root: Command) -> Command {
-    fn attach(command: Command, is_root: bool) -> Command {
-        let mut command = command.mut_subcommands(|subcommand| {
-            if subcommand.get_name() == "help" { subcommand } else { attach(subcommand, false) }
-        });
-        let help = render(&mut command, is_root);
-        command.override_help(help)
+    let mut root = with_groups(root).mut_subcommands(with_rendered_subcommand_help);
+    let sections = grouped_command_sections(&root);
+    let help = render(&mut root, &sections);
+    root.override_help(help)
+}
+
+fn with_rendered_subcommand_help(command: Command) -> Command {
+    // Clap's built-in `help` subcommand keeps clap's help.
+    if command.get_name() == "help" {
+        return command;
     }
 
-    attach(with_groups(root), true)
+    let mut command = command.mut_subcommands(with_rendered_subcommand_help);
+    let subcommands = command.get_subcommands().map(Entry::for_command).collect();
+    let help = render(&mut command, &[("Commands", subcommands)]);
+    command.override_help(help)
 }
 
 /// Groups the options of a command and all of its subcommands, and adds their examples, wrapped to `width`.
@@ -113,8 +121,9 @@ fn arranged(root: Command, width: usize) -> Command {
     arrange(root, "", &global_options, width)
 }
 
-/// Renders the help of one command, whose definition must have been built.
-fn render(command: &mut Command, is_root: bool) -> String {
+/// Renders the help of one command, whose definition must have been built. `command_sections` list its
+/// subcommands.
+fn render(command: &mut Command, command_sections: &[Section<'_>]) -> String {
     // The top-level help of interactive mode lists only the commands.
     let is_interactive_root = command.is_no_binary_name_set();
 
@@ -125,7 +134,7 @@ fn render(command: &mut Command, is_root: bool) -> String {
         }
         blocks.push(render_usage(command));
     }
-    blocks.extend(render_sections(&command_sections(command, is_root)));
+    blocks.extend(render_sections(command_sections));
     if !is_interactive_root {
         blocks.extend(render_sections(&option_sections(command)));
     }
@@ -147,12 +156,8 @@ fn render_usage(command: &mut Command) -> String {
     format!("{} {}", render_heading("Usage"), lines.join("\n").trim_start())
 }
 
-/// Returns the lists of subcommands. Only the top level has more than one.
-fn command_sections(command: &Command, is_root: bool) -> Vec<Section<'static>> {
-    if !is_root {
-        return vec![("Commands", command.get_subcommands().map(Entry::for_command).collect())];
-    }
-
+/// Returns the top-level commands under the headings of their groups.
+fn grouped_command_sections(command: &Command) -> Vec<Section<'static>> {
     let sections = groups::COMMANDS.iter().map(|(heading, names)| {
         let subcommands = names.split(' ').filter_map(|name| command.find_subcommand(name));
         (*heading, subcommands.map(Entry::for_command).collect())
@@ -219,6 +224,7 @@ impl Entry {
             "help" => "Print this help".to_owned(),
             _ => option.get_long_help().or(option.get_help()).map(ToString::to_string).unwrap_or_default(),
         };
+        // The paragraphs of a long help are joined. The first is a summary without a period, so one is added.
         let help = help.replace("\n\n", ". ");
 
         // Some help texts end with a remark such as `[default: 2]`, which must stay on one line.
@@ -235,6 +241,7 @@ impl Entry {
     /// Renders the entry after a line break. If its name is longer than `name_width`, the description starts
     /// on a line of its own.
     fn render(&self, name_width: usize) -> String {
+        // Two spaces precede the name, and at least two follow it.
         let indent = " ".repeat(name_width + 4);
         let mut lines = Vec::new();
         for paragraph in &self.paragraphs {
@@ -249,7 +256,7 @@ impl Entry {
             return format!("\n  {style}{name}{style:#}\n{description}");
         }
 
-        // The name takes the place of the start of the first line's indentation.
+        // Every description line is indented. In the first one, the name overwrites part of that indentation.
         format!("\n  {style}{name}{style:#}{}", description.get(name.len() + 2..).unwrap_or_default())
     }
 }

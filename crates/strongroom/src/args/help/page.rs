@@ -11,7 +11,7 @@ use clap::Command;
 use super::groups::COMMANDS;
 use crate::args;
 
-/// The page that the table links to for each command. Commands that aren't listed are explained in
+/// Pairs of a command and the page that its table row links to. Commands that aren't listed are explained in
 /// `docs/reference/command-line.md` itself.
 const PAGES: [(&str, &str); 22] = [
     ("audit", "reference/audit-log.md"),

@@ -1,7 +1,11 @@
 //! Keeps the home directory's `client.toml` in sync with the daemon's clusters.
 //!
-//! A cluster's PKCS#11 slot is the position of its table in the file. To keep slots stable, tables are never
-//! moved or removed.
+//! The file has one `[[cluster]]` table for each cluster, and the table's position is the cluster's PKCS#11
+//! slot. To keep slots stable, tables are never moved or removed. The daemon also records the slots
+//! ([`Slots`]), so that a lost file can be rebuilt.
+//!
+//! Two kinds of cluster aren't meant for applications, and get a table only on request: those that the user
+//! has hidden, and those that hold the keys of an AWS service such as KMS.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -33,7 +37,8 @@ pub(crate) fn assign_slot(home: &Home, name: &str) -> Result<usize, CliError> {
     let slot = require_slot(home, &file, name)?;
 
     if slots.clusters.get(name) == Some(&Slot::Hidden) {
-        set_hidden(home, name, false)?;
+        let is_hidden = false;
+        set_hidden(home, name, is_hidden)?;
     }
     save(home, &file)?;
     Ok(slot)
@@ -53,8 +58,9 @@ pub(crate) fn set_hidden(home: &Home, name: &str, is_hidden: bool) -> Result<(),
 
 /// Returns the configuration for a command that uses the cluster `requested`, or else the first cluster.
 ///
-/// If the saved file doesn't lead to that cluster, the result is completed with the daemon's clusters.
-/// Returns `None` if the daemon has nothing to add, in which case the caller should use the file as it is.
+/// If the saved file has no usable endpoint for that cluster, the daemon's clusters are merged into the
+/// result, and in some cases into the file too. Returns `None` if the daemon has nothing to add, in which
+/// case the caller should use the file as it is.
 pub(crate) fn load(home: &Home, requested: Option<&str>) -> Result<Option<Config>, CliError> {
     let path = home.client_config();
     let saved = Config::from_file(&path);
@@ -62,7 +68,8 @@ pub(crate) fn load(home: &Home, requested: Option<&str>) -> Result<Option<Config
         return Ok(saved.ok());
     }
 
-    // The status request also fails for a user without access to the daemon, who can still use the file.
+    // An error is treated like a stopped daemon, because a user without access to the daemon can still use
+    // the file.
     let Ok(Some(status)) = daemon::status(home) else { return Ok(None) };
     let slots: Slots = call(home, ControlRequest::Slots)?;
     let file = synced_file(home, &status, &slots, requested)?;
@@ -72,7 +79,8 @@ pub(crate) fn load(home: &Home, requested: Option<&str>) -> Result<Option<Config
     daemon::check_available(&status, &name)?;
 
     // Clusters of the CloudHSM API or of other machines weren't created by a local command, so nothing has
-    // added them to the file yet. The first command that uses such a cluster saves it for applications.
+    // added them to the file yet. The first command that uses such a cluster saves it for applications. A
+    // lost file isn't rewritten here: that is left to `strongroom up` or a restore.
     let cluster = status.clusters.iter().find(|cluster| cluster.name == name);
     let was_created_elsewhere = cluster.is_some_and(|cluster| cluster.is_shared || is_managed_cluster(&name));
     let is_file_lost = saved.is_err() && !slots.order.is_empty();
@@ -108,7 +116,8 @@ pub(crate) fn edit_cluster(
     save(home, &file)
 }
 
-/// Replaces the file with content from a backup. A corrupt file is kept under another name.
+/// Replaces the file with content from a backup. If the current file is corrupt, it's first renamed so that
+/// it isn't lost.
 pub(crate) fn restore(home: &Home, content: &[u8]) -> Result<(), CliError> {
     files::or_quarantine(&home.client_config(), read(home))?;
     files::replace(&home.client_config(), PUBLIC, content)
@@ -120,10 +129,12 @@ pub(crate) fn slot_id(cluster: &ClusterStatus, index: usize) -> u64 {
     ProfileSettings::new(cluster.profile, cluster.cloudhsm_options).slot_id(index)
 }
 
-/// Returns the path of a file with the cluster's trust anchor, or `None` if the cluster has no anchor yet.
+/// Returns the path of a file with the cluster's trust anchor, and writes that file if necessary. Returns
+/// `None` if the cluster has no anchor yet.
 ///
-/// The anchor is usually the home directory's own CA. Any other anchor, such as a customer's CA or that of a
-/// backup from another installation, is first written to a file of its own.
+/// The anchor is the CA certificate with which clients verify the cluster's nodes. It's usually the home
+/// directory's own CA. Any other anchor gets a file of its own, such as a customer's CA, or the CA of a
+/// cluster that was restored from another installation's backup.
 pub(crate) fn anchor_file(home: &Home, cluster: &str) -> Result<Option<PathBuf>, CliError> {
     let request = ControlRequest::Certificates { cluster: cluster.to_owned() };
     let certificates: ClusterCertificates =
@@ -145,8 +156,8 @@ fn has_content(path: &Path, expected: &str) -> bool {
     fs::read(path).is_ok_and(|content| content == expected.as_bytes())
 }
 
-/// Queries the running daemon, and returns the result of [`synced_file`] with the daemon's record of the
-/// slots.
+/// Queries the running daemon, and returns the result of [`synced_file`] together with the daemon's record of
+/// the slots. The file isn't saved.
 fn sync_with_running_daemon(home: &Home, requested: Option<&str>) -> Result<(ClientFile, Slots), CliError> {
     let slots = call(home, ControlRequest::Slots)?;
     let status = daemon::running_status(home)?;
@@ -178,10 +189,12 @@ fn synced_file(
     add_tables(&mut file, home, slots, &names);
     for cluster in &status.clusters {
         if let Some(slot) = file.slot_of(&cluster.name) {
-            set_addresses(&mut file, slot, home, cluster);
+            sync_cluster_settings(&mut file, slot, home, cluster);
         }
     }
 
+    // A file without any cluster isn't a valid configuration, but that is no error here: the daemon may not
+    // have a cluster yet.
     match file.check(&home.client_config()) {
         Err(ConfigError::Invalid { message, .. }) if !file.slots().is_empty() => {
             Err(unusable_file_error(home, &message))
@@ -205,26 +218,28 @@ fn add_tables(file: &mut ClientFile, home: &Home, slots: &Slots, names: &[&str])
 
     for name in missing {
         if let Some(slot) = recorded_slot(name, slots) {
-            fill_slots(file, home, slot + 1);
+            pad_with_placeholders(file, home, slot + 1);
             if file.slots()[slot].starts_with(ClientFile::UNUSED) {
                 file.set(slot, "name", *name);
                 continue;
             }
         }
-        fill_slots(file, home, slots.next);
+        // The cluster has no recorded slot, or its slot is taken. It's appended after the slots that other
+        // machines use.
+        pad_with_placeholders(file, home, slots.next);
         push_table(file, home, name);
     }
 }
 
 /// Appends placeholder tables until the file has `count` slots.
-fn fill_slots(file: &mut ClientFile, home: &Home, count: usize) {
+fn pad_with_placeholders(file: &mut ClientFile, home: &Home, count: usize) {
     for unused in file.slots().len()..count {
         push_table(file, home, &format!("{}{unused}", ClientFile::UNUSED));
     }
 }
 
-/// Appends a table with the socket of node 0. Nothing listens on that socket unless the daemon serves the
-/// cluster.
+/// Appends a table whose endpoint is the socket of node 0. For a placeholder or a deleted cluster, nothing
+/// listens on that socket.
 fn push_table(file: &mut ClientFile, home: &Home, name: &str) {
     let slot = file.push(name);
     file.set_nodes(slot, home.path(), &[&home.socket(name, NodeId(0))]);
@@ -237,8 +252,9 @@ fn recorded_slot(name: &str, slots: &Slots) -> Option<usize> {
     }
 }
 
-/// Updates the settings that commands maintain for a cluster: its endpoints, its CA file and its twin's file.
-fn set_addresses(file: &mut ClientFile, slot: usize, home: &Home, cluster: &ClusterStatus) {
+/// Updates the settings that commands maintain for a cluster: its endpoints, its CA file, and its twin file,
+/// which describes the device that the cluster imitates.
+fn sync_cluster_settings(file: &mut ClientFile, slot: usize, home: &Home, cluster: &ClusterStatus) {
     let (local_nodes, remote_nodes): (Vec<_>, Vec<_>) =
         cluster.nodes.iter().partition(|node| node.machine.is_none());
     let sockets: Vec<_> = local_nodes.iter().map(|node| node.socket.as_path()).collect();
@@ -250,6 +266,8 @@ fn set_addresses(file: &mut ClientFile, slot: usize, home: &Home, cluster: &Clus
 
     let settings = file.settings(slot);
     if cluster.is_shared {
+        // Other machines can serve this cluster, and clients need its CA to reach them over TLS. A `ca_file`
+        // that the user has chosen is kept.
         if file.has_own_anchor(slot) || !settings.contains_key("ca_file") {
             let anchor =
                 anchor_file(home, &cluster.name).ok().flatten().unwrap_or_else(|| home.customer_ca());
@@ -257,16 +275,17 @@ fn set_addresses(file: &mut ClientFile, slot: usize, home: &Home, cluster: &Clus
             file.set(slot, "ca_file", anchor.display().to_string());
         }
 
-        // A running application learns about other machines from the local nodes. An application that starts
-        // while the local daemon is down needs their addresses in the file.
+        // The other machines' addresses are saved for applications that start while the local daemon is down.
+        // Otherwise, applications learn those addresses from the local nodes.
         file.set_servers(slot, &servers);
     } else if file.has_own_anchor(slot) {
+        // The cluster is no longer shared, so the settings from the branch above are removed.
         file.unset(slot, "ca_file");
         file.unset(slot, "servers");
     }
 
-    // If the file was lost and rebuilt, a twin must not silently turn into a cluster with the `standard`
-    // profile.
+    // A rebuilt `client.toml` has no `twin` setting, so it's restored here. Otherwise, the cluster would
+    // silently stop imitating its device, and behave as with the `standard` profile.
     if let Some(twin) = home.twin_files(&cluster.name).pop()
         && !settings.contains_key("twin")
     {
@@ -312,8 +331,8 @@ fn save(home: &Home, file: &ClientFile) -> Result<(), CliError> {
     daemon::notify_before_write(home, ListedFile::ClientConfig);
     files::replace(&home.client_config(), PUBLIC, &file.to_bytes())?;
 
-    // Querying the slots makes the daemon record them. If the daemon has stopped, it does so at its next
-    // start.
+    // The response is discarded: the query's purpose is to make the daemon record the new slots. If the
+    // daemon has stopped, it records them at its next start.
     let _ = call::<Slots>(home, ControlRequest::Slots);
     Ok(())
 }
@@ -410,14 +429,14 @@ mod tests {
 
         let mut file = ClientFile::default();
         file.push("m");
-        set_addresses(&mut file, 0, &home(), &shared);
+        sync_cluster_settings(&mut file, 0, &home(), &shared);
         let expected = json!({
             "name": "m", "nodes": ["unix:/m"], "ca_file": "authorities/customerCA.crt",
             "servers": [{ "host": "10.0.0.2", "port": 2224 }],
         });
         assert_eq!(json!(file.settings(0)), expected);
 
-        set_addresses(&mut file, 0, &home(), &cluster("m", "/m"));
+        sync_cluster_settings(&mut file, 0, &home(), &cluster("m", "/m"));
         assert_eq!(json!(file.settings(0)), json!({ "name": "m", "nodes": ["unix:/m"] }));
     }
 
@@ -425,7 +444,7 @@ mod tests {
     fn settings_stay_and_addresses_follow() {
         let text = "[[cluster]]\nname = \"m\"\nnodes = [\"unix:/old\"]\nretry = \"off\"\n";
         let mut file = ClientFile::parse(text.as_bytes()).unwrap();
-        set_addresses(&mut file, 0, &home(), &cluster("m", "/new"));
+        sync_cluster_settings(&mut file, 0, &home(), &cluster("m", "/new"));
         assert_eq!(file.text(), text.replace("/old", "/new"));
     }
 }

@@ -10,7 +10,7 @@ use strongroom_os::files::canonical;
 use strongroom_os::places::default_home;
 
 use crate::args::HomeOption;
-use crate::system::privileges::{as_caller, with_callers_rights};
+use crate::system::privileges::{as_caller, with_callers_privileges};
 
 /// Returns the `client.toml` for the commands that control the daemon. Its directory is their home directory.
 pub(crate) fn for_daemon(option: &HomeOption) -> Choice {
@@ -34,22 +34,22 @@ pub(crate) fn for_module() -> Result<Choice, ConfigError> {
     resolve(Caller::Module, &HomeOption::default())
 }
 
-/// Reads the file that [`for_module`] has returned. This repeats the module's own search, because the file's
-/// format can't always be derived from its name.
+/// Loads the configuration that [`for_module`] has found. This repeats the module's search instead of reading
+/// `choice.path`, because the file's name doesn't always reveal its format.
 pub(crate) fn load_as_module(choice: &Choice) -> Result<Config, ConfigError> {
     as_caller(&choice.path, || Ok(Resolver::new(Caller::Module, &|name| env::var_os(name)).load()?.1))
 }
 
-/// Returns a warning if the PKCS#11 module wouldn't reach the cluster that commands find in `file`. `cluster`
-/// defaults to the file's first cluster.
+/// Returns a warning if the PKCS#11 module wouldn't reach the cluster that commands use. `file` is the
+/// commands' configuration, and `cluster` defaults to its first cluster.
 pub(crate) fn mismatch_warning(file: &Path, cluster: Option<&str>) -> Option<String> {
     let module_choice = for_module().ok()?;
     if canonical_or_original(&module_choice.path) == canonical_or_original(file) {
         return None;
     }
 
-    // Users copy the file to give an application different options, so two files are fine if they share a
-    // node.
+    // Users copy the file to give an application different options. So different files cause no warning if
+    // the module's file lists a node of the selected cluster.
     let module_nodes: Vec<_> =
         clusters_or_empty(load_as_module(&module_choice)).flat_map(|cluster| cluster.nodes).collect();
     let selected = clusters_or_empty(as_caller(file, || Config::from_file(file)))
@@ -68,12 +68,12 @@ pub(crate) fn mismatch_warning(file: &Path, cluster: Option<&str>) -> Option<Str
 
 /// Runs the search for a configuration file, with `--home` in place of `STRONGROOM_HOME`.
 fn resolve(caller: Caller<'_>, option: &HomeOption) -> Result<Choice, ConfigError> {
-    // Clap also fills the option from the variable, so only a different value is known to be from the command
-    // line.
+    // Clap also fills `--home` from `STRONGROOM_HOME`. So the value counts as a command-line argument only if
+    // it differs from that variable.
     let argument = option.home.clone().map(|home| home.into_os_string());
     let is_from_command_line = argument.is_some() && argument != env::var_os(HOME_VARIABLE);
 
-    with_callers_rights(|| {
+    with_callers_privileges(|| {
         let mut choice = Resolver::new(caller, &|name| {
             if is_from_command_line && name == HOME_VARIABLE { argument.clone() } else { env::var_os(name) }
         })

@@ -1,5 +1,5 @@
-//! The configuration files that commands read and maintain: `client.toml`, `secrets.json` and the files of
-//! twins. [`lookup`] decides which client configuration a command uses.
+//! The configuration files that commands read and maintain: `client.toml`, `secrets.json` and [`twin`] files.
+//! [`lookup`] decides which client configuration a command uses.
 
 pub(crate) mod client_toml;
 pub(crate) mod lookup;

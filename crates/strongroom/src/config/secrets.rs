@@ -1,5 +1,8 @@
 //! Reads and writes `secrets.json`, which has the passwords and approval keys of the users that
 //! `strongroom up` created. Only the owner of the home directory can read the file.
+//!
+//! An approval key is the private key with which an officer (a user who manages other users) approves an
+//! operation that needs a quorum.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -58,8 +61,8 @@ impl Secrets {
         strongroom_text::from_json(&text).map(Self).map_err(|error| corrupt_file_error(&path, error))
     }
 
-    /// Reads the secrets like [`Self::load`], but returns none if the user has no permission to read the
-    /// file. Such users can still manage keys with their own passwords.
+    /// Reads the secrets like [`Self::load`], but treats the file as empty if the user has no permission to
+    /// read it. Such users can still manage keys with their own passwords.
     pub(crate) fn load_if_readable(home: &Home) -> Result<Self, CliError> {
         match File::open(home.secrets()) {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(Self::default()),
@@ -70,6 +73,8 @@ impl Secrets {
     /// Changes the secrets under the [`lock`], and saves them if they differ. Returns `None` without calling
     /// `change` if there are no secrets that this user can read.
     pub(crate) fn update<T>(home: &Home, change: impl FnOnce(&mut Self) -> T) -> Result<Option<T>, CliError> {
+        // This check comes before the lock, because a user who can't read the secrets may not be able to
+        // open the lock file either.
         if Self::load_if_readable(home)?.clusters().next().is_none() {
             return Ok(None);
         }
@@ -85,12 +90,12 @@ impl Secrets {
         Ok(Some(result))
     }
 
-    /// Replaces the file with the passwords that the daemon has selected for a restore. A corrupt file is
-    /// kept under another name. The caller must hold the [`lock`].
+    /// Replaces the file with the passwords that the daemon has selected from a backup. If the current file
+    /// is corrupt, it's first renamed so that it isn't lost. The caller must hold the [`lock`].
     pub(crate) fn restore(home: &Home, content: &[u8]) -> Result<(), CliError> {
         files::or_quarantine(&home.secrets(), Self::load(home))?;
-        // This bypasses `save`, whose notification would make the daemon report the restored file as
-        // incomplete.
+        // `save` isn't used here, because it notifies the daemon. The daemon would then record that the
+        // previous file was lost, and report the restored one as incomplete.
         files::replace(&home.secrets(), PRIVATE, &SavedPasswords::parse(content).to_file())
     }
 
@@ -115,6 +120,7 @@ pub(crate) fn lock(home: &Home) -> Result<File, CliError> {
 /// Waits until no `strongroom up` holds the [`lock`]. A user who can't open the lock file doesn't wait.
 pub(crate) fn wait_for_up(home: &Home) -> Result<(), CliError> {
     if strongroom_os::files::is_locked(&lock_path(home)) {
+        // The lock is acquired just to wait for its holder, and is released at once.
         lock(home)?;
     }
     Ok(())
@@ -129,10 +135,11 @@ pub(crate) fn quorum_settings(home: &Home, cluster: &str) -> Result<QuorumSettin
     Ok(call(home, ControlRequest::QuorumSettings { cluster: cluster.to_owned() })?)
 }
 
-/// Returns whether the cluster no longer has an officer's saved approval key, because the officer has
-/// replaced or removed it, for example from another machine.
+/// Returns whether an officer's saved approval key is no longer the one that is registered in the cluster.
+/// The officer may have replaced or removed the key, for example from another machine.
 ///
-/// If the daemon can't be queried, the key counts as current, because approving must work without a cluster.
+/// If the daemon can't be queried, the key counts as current, because approving must also work while the
+/// cluster is unreachable.
 pub(crate) fn is_approval_key_replaced(
     home: &Home,
     cluster: &str,
@@ -158,6 +165,8 @@ pub(crate) fn has_quorum(home: &Home, cluster: &str, saved: &ClusterSecrets) -> 
             officers.insert(officer);
         }
     }
+
+    // The smallest possible quorum is two officers, so with fewer there's no need to query the daemon.
     if officers.len() < 2 {
         return false;
     }

@@ -1,7 +1,9 @@
-//! Installs, describes and removes the twin of a cluster, which makes the cluster imitate another device.
+//! Installs, describes and removes a cluster's twin: the configuration that makes the cluster imitate another
+//! PKCS#11 device.
 //!
-//! A twin consists of a file in the home directory, and of the settings `twin` and `weak_defaults` in
-//! `client.toml`.
+//! A twin consists of a twin file in the home directory, which describes the device's behavior, and two
+//! settings in `client.toml`. `twin` has the file's path. `weak_defaults` lets the twin also copy the
+//! device's weaker key protection.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,8 +25,9 @@ use crate::system::{files, privileges};
 /// `weak_defaults`.
 pub(crate) type Twins = BTreeMap<String, Value>;
 
-/// A validated twin's file that `--profile` names.
+/// A twin file that was passed to `--profile`, and has been validated.
 pub(crate) struct TwinFile {
+    /// The file's name, without its directory.
     name: String,
     /// The file's original bytes. They are installed unchanged, so that the line numbers in the twin's error
     /// messages match the user's file.
@@ -41,7 +44,9 @@ impl TwinFile {
             }
             return Ok(None);
         };
-        if options.cloudhsm_options(CloudHsmOptions::default()) != CloudHsmOptions::default() {
+        let has_cloudhsm_options =
+            options.cloudhsm_options(CloudHsmOptions::default()) != CloudHsmOptions::default();
+        if has_cloudhsm_options {
             let message = "--hsm-type, --mode and --quirk are for --profile cloudhsm, not for a twin";
             return Err(CliError::new(ErrorCode::Usage, message));
         }
@@ -67,8 +72,8 @@ impl TwinFile {
     }
 }
 
-/// Removes a cluster's twin. The twin of a deleted cluster is kept for a restore, and a new cluster with the
-/// same name must not inherit it.
+/// Removes the twin settings and files of a cluster name. Deleting a cluster keeps its twin for a later
+/// restore, so this is needed before a new cluster reuses the name.
 pub(crate) fn remove(home: &Home, cluster: &str) -> Result<(), CliError> {
     if describe_all(home).contains_key(cluster) {
         client_toml::edit_cluster(home, cluster, |file, slot| {
@@ -88,8 +93,7 @@ pub(crate) fn describe_all(home: &Home) -> Twins {
     twins.collect()
 }
 
-/// Loads a twin from its entry in [`Twins`]. This fails if the PKCS#11 module would fail to load the
-/// twin.
+/// Loads a twin from its entry in [`Twins`]. This fails if the PKCS#11 module couldn't load it either.
 pub(crate) fn load_described(description: &Value) -> Result<Twin, CliError> {
     let path = Path::new(description["file"].as_str().unwrap_or_default());
     load(path, description["weak_defaults"] == true)
@@ -102,7 +106,7 @@ pub(crate) fn title(description: &Value) -> Option<String> {
     Some(format!("twin of {file_name}{suffix}"))
 }
 
-/// Reads and validates a twin's file.
+/// Reads and validates a twin file.
 pub(crate) fn load(path: &Path, weak_defaults: bool) -> Result<Twin, CliError> {
     Answers::read(path)
         .and_then(|answers| Twin::new(answers, weak_defaults))

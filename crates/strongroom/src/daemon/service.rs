@@ -1,7 +1,7 @@
-//! Controls the systemd service that the packages install.
+//! Controls the systemd service that Strongroom's Linux packages install.
 //!
-//! The daemon of the packaged home directory always runs in this service, so that upgrading or removing the
-//! package can find and stop it.
+//! The packages' home directory is [`PACKAGED_HOME`]. Its daemon always runs in this service, so that
+//! upgrading or removing the package can find and stop the daemon.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -38,7 +38,7 @@ impl Service {
     /// Returns whether systemd is running, and a package has installed a service for this home directory.
     pub(crate) fn is_installed_for(home: &Home) -> bool {
         let is_packaged_home = match (home.path().canonicalize(), fs::canonicalize(PACKAGED_HOME)) {
-            (Ok(given), Ok(packaged)) => given == packaged,
+            (Ok(actual), Ok(packaged)) => actual == packaged,
             _ => home.path() == Path::new(PACKAGED_HOME),
         };
         !is_portable()
@@ -54,7 +54,8 @@ impl Service {
             return Ok(None);
         }
 
-        // The administrator may have configured the service for a different home directory.
+        // The service is ignored if the administrator has configured it for another home directory. A masked
+        // unit doesn't reveal its home directory, so it's returned, and `start` reports the mask.
         let service = Self::query()?;
         if !service.uses_packaged_home() && !service.is_masked() {
             return Ok(None);
@@ -89,6 +90,8 @@ impl Service {
             self.cancel_start();
             return Err(error);
         }
+
+        // systemd reports the PID 0 if the service has no process.
         Ok(Self::query()?.property("MainPID").parse().ok().filter(|pid| *pid != 0))
     }
 
@@ -104,11 +107,13 @@ impl Service {
         Ok(())
     }
 
-    /// Undoes a failed [`Self::start`]. A service that systemd was already trying to start is left running,
-    /// because the cause of its failure may be temporary.
+    /// Undoes a failed [`Self::start`]. If systemd was already trying to start the service before this
+    /// command did, it may keep trying, because the cause of the failure may be temporary.
     pub(crate) fn cancel_start(&self) {
         // Errors are ignored, because the caller reports why the start has failed.
         let _ = remove_environment_file();
+
+        // `self` has the properties from before the start, so stopping the service needs a new snapshot.
         if self.property("ActiveState") != "activating" {
             let _ = Self::query().and_then(|service| service.stop());
         }
@@ -175,7 +180,7 @@ fn remove_environment_file() -> Result<(), CliError> {
 
 /// Formats the options and the daemon's environment variables as an `EnvironmentFile` (systemd.exec(5)).
 fn environment_file_content(options: &[String], variables: impl Iterator<Item = (String, String)>) -> String {
-    let variables = variables.filter(|(name, _)| is_for_daemon(name));
+    let variables = variables.filter(|(name, _)| is_read_by_daemon(name));
     let lines = [(OPTIONS_VARIABLE.to_owned(), options.join(" "))].into_iter().chain(variables);
     lines
         .map(|(name, value)| format!("{name}=\"{}\"\n", value.replace('\\', r"\\").replace('"', "\\\"")))
@@ -184,7 +189,8 @@ fn environment_file_content(options: &[String], variables: impl Iterator<Item = 
 
 /// Returns whether the daemon reads an environment variable. Other variables aren't passed on, because they
 /// can contain secrets that the daemon doesn't need.
-fn is_for_daemon(name: &str) -> bool {
+fn is_read_by_daemon(name: &str) -> bool {
+    // A name with other characters, such as a line feed, could inject another variable into the file.
     let is_valid_name = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
     let is_proxy = ["http_proxy", "https_proxy", "all_proxy", "no_proxy"].contains(&&*name.to_lowercase());
     let is_known = ["STRONGROOM_LOG", "STRONGROOM_ALLOW_HSM1", "AWS_", "SSL_CERT_", "RUST_BACKTRACE"]

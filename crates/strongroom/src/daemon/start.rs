@@ -22,13 +22,15 @@ use crate::system::privileges;
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long the command waits before it prints that the daemon is still loading.
 const PROGRESS_MESSAGE_DELAY: Duration = Duration::from_secs(5);
-/// How long to wait for a daemon that another command has started. This is short, because a daemon that has
-/// lost its socket looks the same, and never responds.
+/// How long to wait for a daemon that another command has started. The timeout is short, because a daemon
+/// whose socket was deleted can't be distinguished from a starting one, and would never respond.
 const OTHER_DAEMON_TIMEOUT: Duration = Duration::from_secs(10);
 /// The initial delay between two status requests to a starting daemon.
 const MIN_POLL_DELAY: Duration = Duration::from_micros(300);
 /// The maximum delay between two status requests to a starting daemon.
 const MAX_POLL_DELAY: Duration = Duration::from_millis(50);
+/// The delay between two status requests is the elapsed time divided by this number, within the limits above.
+const POLL_DELAY_DIVISOR: u32 = 40;
 /// How many of the last log lines an error quotes if the daemon has logged no error of its own.
 const QUOTED_LOG_LINES: usize = 5;
 /// How many bytes at the end of the log are searched for the cause of a crash.
@@ -39,9 +41,11 @@ const JOURNAL: &str = "`journalctl --unit strongroom`";
 /// The settings that a command passes to the daemon, in addition to those in the daemon's configuration file.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StartOptions {
-    /// `Some` if the daemon serves the AWS APIs. The inner value overrides the configured address.
+    /// `Some` if the daemon serves the AWS APIs. An address inside overrides the configured one.
     pub(crate) aws: Option<Option<SocketAddr>>,
+    /// Whether to pass `--aws-env-credentials` to `strongroom serve`.
     pub(crate) aws_env_credentials: bool,
+    /// Whether the daemon hashes passwords at the lowest cost, which is meant for tests.
     pub(crate) insecure_fast_password_hashes: bool,
 }
 
@@ -63,8 +67,8 @@ impl StartOptions {
     }
 }
 
-/// The result of waiting for a daemon to start. `E` describes the exit of the daemon, as far as that is
-/// known.
+/// The result of waiting for a daemon to start. `E` is the daemon's exit status, or `()` if the daemon isn't
+/// a child of this process.
 enum StartOutcome<E> {
     Ready(Status),
     Exited(E),
@@ -82,7 +86,8 @@ pub(crate) fn start_and_run<T>(
     let Some(service) = Service::for_home(home)? else { return launch_and_run(home, options, work) };
     let status = start_service(&service, home, options)?;
 
-    // If root has just created the home directory, systemd has since made the service's user its owner.
+    // systemd has made the service's user the owner of the home directory, which root may have just created.
+    // Entering the directory again switches this command to that user.
     privileges::enter(home.path())?;
     work(status).or_else(|error| clean_up_after_failure(home, error))
 }
@@ -93,7 +98,8 @@ pub(crate) fn launch_and_run<T>(
     options: StartOptions,
     work: impl FnOnce(Status) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
-    let (_, status) = launch(home, options, false)?;
+    let is_temporary = false;
+    let (_, status) = launch(home, options, is_temporary)?;
     work(status).or_else(|error| clean_up_after_failure(home, error))
 }
 
@@ -133,7 +139,8 @@ pub(crate) fn launch(
             Err(crash_error(&read_remaining(log_reader), &describe_log(home), &exit_status.to_string()))
         }
         StartOutcome::TimedOut => {
-            // No other process would stop a daemon that never becomes ready.
+            // The child is killed here, because no other process would stop a daemon that never becomes
+            // ready.
             let _ = child.kill();
             let _ = child.wait();
             Err(timeout_error(home, " and was stopped"))
@@ -181,7 +188,8 @@ fn final_exit_status(child: &mut Child, home: &Home, started: Instant) -> Option
 
 /// Starts the systemd service, and waits until its daemon is ready.
 fn start_service(service: &Service, home: &Home, options: StartOptions) -> Result<Status, CliError> {
-    // A daemon that holds the lock without responding is either stopping, or starting, as after a reboot.
+    // A daemon may hold the home directory's lock without responding. It's either stopping, or starting, as
+    // after a reboot. So first wait until it responds or releases the lock.
     match wait_until_ready(home, || if home.is_taken() { None } else { Some(()) })? {
         StartOutcome::Ready(status) => return Ok(status),
         StartOutcome::TimedOut => return Err(timeout_error(home, "")),
@@ -191,8 +199,8 @@ fn start_service(service: &Service, home: &Home, options: StartOptions) -> Resul
     let started = SystemTime::now();
     let pid = service.start(&options.arguments())?;
 
-    // This checks the PID instead of `Home::is_taken`, which briefly takes the home directory's lock and
-    // could keep the daemon from acquiring it.
+    // This wait detects an exit by the PID. `Home::is_taken` would briefly take the home directory's lock,
+    // and could keep the new daemon from acquiring it.
     let outcome = wait_until_ready(home, || if pid.is_some_and(process::exists) { None } else { Some(()) })?;
     let error = match outcome {
         StartOutcome::Ready(status) => return Ok(status),
@@ -233,15 +241,16 @@ fn wait_until_ready<E>(
             let _ = writeln!(io::stderr(), "the daemon still loads what is in {}", home.path().display());
         }
 
-        // `explore` starts a daemon for every run, so the delay is kept to a small fraction of the elapsed
-        // time.
+        // The delay grows with the elapsed time, but remains a small fraction of it. Any time spent sleeping
+        // after the daemon is ready adds up in `explore`, which starts a daemon for every run.
         thread::sleep(delay);
-        delay = (started.elapsed() / 40).clamp(delay, MAX_POLL_DELAY);
+        delay = (started.elapsed() / POLL_DELAY_DIVISOR).clamp(delay, MAX_POLL_DELAY);
     }
     Ok(StartOutcome::TimedOut)
 }
 
-/// Stops a newly started daemon if it has no clusters, and fails with the cause of `error`.
+/// Stops a newly started daemon if it has no clusters. Then fails with `error`, or with the cause from the
+/// daemon's log if the daemon has crashed.
 fn clean_up_after_failure<T>(home: &Home, error: CliError) -> Result<T, CliError> {
     let error = explain_crash(home, error);
 
@@ -255,19 +264,20 @@ fn clean_up_after_failure<T>(home: &Home, error: CliError) -> Result<T, CliError
 /// Replaces an error about an unresponsive daemon with the cause from the daemon's log, if the daemon has
 /// exited since this command started it. Other errors are returned unchanged.
 pub(crate) fn explain_crash(home: &Home, error: CliError) -> CliError {
-    if home.is_taken() || !error.has_code(ErrorCode::Daemon) {
+    let is_daemon_running = home.is_taken();
+    if is_daemon_running || !error.has_code(ErrorCode::Daemon) {
         return error;
     }
     let Ok(mut log) = File::open(home.log()) else { return error };
 
-    // Only the end of the log can be about this command. Seeking fails in a shorter log, which is then read
-    // whole.
+    // Only the end of the log is read, because earlier lines aren't about this command. If the log is shorter
+    // than that, seeking fails and the whole log is read.
     let _ = log.seek(SeekFrom::End(-LOG_TAIL_LEN));
     crash_error(&read_remaining(log), &describe_log(home), "its last lines say why")
 }
 
 /// Returns the last error that the daemon has printed to its log as JSON, or else an error that quotes the
-/// log's last lines.
+/// log's last lines. In the latter, `circumstances` follows "the daemon stopped" in parentheses.
 fn crash_error(log_text: &str, log_name: &str, circumstances: &str) -> CliError {
     let logged_error = log_text.lines().rev().find_map(|line| {
         let json: Value = serde_json::from_str(line).ok()?;
@@ -283,6 +293,8 @@ fn crash_error(log_text: &str, log_name: &str, circumstances: &str) -> CliError 
     CliError::new(ErrorCode::Daemon, message)
 }
 
+/// Returns the error for a daemon that didn't become ready. `consequence` is empty, or continues the
+/// message's first clause, as " and was stopped" does.
 fn timeout_error(home: &Home, consequence: &str) -> CliError {
     let message = format!(
         "the daemon wasn't ready after {} seconds{consequence}: read {}",

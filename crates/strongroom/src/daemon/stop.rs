@@ -1,4 +1,7 @@
 //! Stops the daemon, and waits until its process has exited.
+//!
+//! A running daemon holds a lock on its home directory. That lock, which [`Home::is_taken`] tests, reveals
+//! even a daemon that doesn't respond.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -22,8 +25,8 @@ const LOCK_POLL_DELAY: Duration = Duration::from_millis(50);
 pub(crate) fn stop_with_service(home: &Home) -> Result<bool, CliError> {
     let was_running = stop(home)?;
 
-    // Only root can stop the service. For other users, it's enough that the service ends when its daemon
-    // exits.
+    // `for_home` fails unless root runs the command. Other users skip this step, and rely on the service
+    // ending when its daemon exits.
     if let Ok(Some(service)) = Service::for_home(home) {
         service.stop()?;
     }
@@ -35,7 +38,7 @@ pub(crate) fn stop(home: &Home) -> Result<bool, CliError> {
     let pid = match status(home) {
         Ok(Some(status)) => status.pid,
         Ok(None) => return terminate_lock_holder(home),
-        // A daemon of another version may not understand the shutdown request either.
+        // A daemon of another version may not understand the shutdown request either, so it's terminated.
         Err(error) if error.has_code(ErrorCode::Version) => return terminate_lock_holder(home),
         Err(error) => return Err(error),
     };
@@ -83,8 +86,8 @@ fn wait_for_exit(home: &Home, pid: u32, process: Option<Process>) -> Result<(), 
     let started = Instant::now();
     while started.elapsed() < STOP_TIMEOUT {
         let has_exited = process.as_ref().is_some_and(|process| process.wait_at_most(PROCESS_WAIT_INTERVAL));
-        // The lock is checked too, because the PID of a daemon in a container refers to an unrelated process
-        // here, or to none.
+        // A released lock also counts as an exit. If the daemon runs in a container, its PID refers to an
+        // unrelated process here, or to none.
         if has_exited || !home.is_taken() {
             return Ok(());
         }

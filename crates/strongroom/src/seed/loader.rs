@@ -1,5 +1,7 @@
-//! Creates the keys and certificates of seed entries that are missing from a token, for `--seed` and for
-//! `key import file`.
+//! Creates the keys and certificates that a token is missing, for `--seed` and for `key import file`.
+//!
+//! The input is a list of seed entries. Each [`Entry`] describes the objects under one label, such as a key
+//! pair with its certificate. Objects that already exist are kept, so a load can be repeated.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -22,7 +24,7 @@ use crate::session::Session;
 pub(crate) struct Loader<'a> {
     session: Session,
     profile: Profile,
-    /// The entries, each with the location that prefixes messages about it.
+    /// The entries, each with its location, such as a file and a line, which prefixes messages about it.
     entries: &'a [(String, Entry)],
     /// For each entry, which of its objects the token already has.
     comparisons: Vec<Comparison>,
@@ -55,14 +57,16 @@ impl<'a> Loader<'a> {
 
     /// Creates the missing objects. After a failure, the caller should call [`Self::undo`].
     pub(crate) fn load(&mut self) -> Result<(), CliError> {
-        for ((location, entry), comparison) in self.entries.iter().zip(std::mem::take(&mut self.comparisons))
-        {
+        // The comparisons are moved out and put back one by one, because `create_missing` borrows all of
+        // `self`.
+        let comparisons = std::mem::take(&mut self.comparisons);
+        for ((location, entry), comparison) in self.entries.iter().zip(comparisons) {
             self.create_missing(entry, &comparison).map_err(|error| error.at_location(location))?;
             self.comparisons.push(comparison);
         }
 
         // Issuer certificates are stored last, because one entry's issuer can be a later entry's own
-        // certificate.
+        // certificate. `add_issuer` then finds that certificate, and doesn't store it twice.
         let mut seen = HashSet::new();
         for (location, entry) in self.entries {
             for issuer in &entry.issuers {
@@ -77,18 +81,20 @@ impl<'a> Loader<'a> {
     /// Destroys the objects that [`Self::load`] created before it failed with `error`. Returns that error,
     /// extended by the number of objects that couldn't be destroyed.
     pub(crate) fn undo(&mut self, error: CliError) -> CliError {
-        let mut remaining = 0;
+        let mut remaining_count = 0;
         while let Some(ObjectInfo { handle, .. }) = self.created.pop() {
             if self.session.try_call_for_object(handle, &Request::Destroy { handle }).is_err() {
-                remaining += 1;
+                remaining_count += 1;
             }
         }
 
-        if remaining == 0 {
+        if remaining_count == 0 {
             return error;
         }
         let cluster = self.session.cluster();
-        error.with_advice(&format!("{remaining} of the new objects in cluster {cluster} can't be destroyed"))
+        error.with_advice(&format!(
+            "{remaining_count} of the new objects in cluster {cluster} can't be destroyed"
+        ))
     }
 
     /// Writes the public key and the certificate chain of each entry to files in `directory`.
@@ -103,7 +109,8 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// Returns a location and a warning for each entry whose objects already existed with different flags.
+    /// Returns a location and a warning for each entry whose existing objects have different boolean
+    /// attributes than the entry specifies.
     pub(crate) fn warnings(&self) -> Vec<(&str, String)> {
         let mut warnings = Vec::new();
         for ((location, entry), comparison) in self.entries.iter().zip(&self.comparisons) {
@@ -128,7 +135,8 @@ impl<'a> Loader<'a> {
 
     /// Creates those objects of one entry that the token doesn't have yet.
     fn create_missing(&mut self, entry: &Entry, comparison: &Comparison) -> Result<(), CliError> {
-        // An interrupted load can leave a self-signed certificate whose generated key is lost.
+        // An interrupted load can leave a self-signed certificate without its generated key. That key is
+        // lost, so the certificate is destroyed and both are created again.
         if let Some(StoredObject { info: ObjectInfo { handle, .. }, .. }) = comparison.orphan {
             self.session.call_for_object(handle, &Request::Destroy { handle })?;
         }
@@ -146,6 +154,7 @@ impl<'a> Loader<'a> {
             Some(KeySource::Imported(key)) => Some(key),
             Some(KeySource::Generated(spec)) => {
                 local_key = match comparison.get(PrivateKey).and_then(StoredObject::public_key_info) {
+                    // The private key is already stored, so just its public key is missing.
                     Some(info) => KeyMaterial::public(&info)?,
                     // A self-signed certificate is signed in this process, so its key must be generated here
                     // too.
@@ -156,7 +165,8 @@ impl<'a> Loader<'a> {
             }
         };
 
-        // `Entry::compare` relies on this order to recognize an entry whose creation was interrupted.
+        // The order matters if the load is interrupted. `Entry::compare` can recover from a certificate
+        // without its private key, and from a private key without its public key, but not from the reverse.
         for class in [ObjectClass::Certificate, SecretKey, PrivateKey, PublicKey] {
             if missing.contains(&class) {
                 let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
@@ -177,14 +187,14 @@ impl<'a> Loader<'a> {
             return Ok(key_id::random());
         };
 
-        // Java's PKCS#11 key store requires unique IDs among a token's private keys, and among its
-        // certificates. Otherwise the whole token is rejected.
+        // A derived ID that is already taken is replaced with a random one. Java's PKCS#11 key store requires
+        // unique IDs among a token's private keys and among its certificates, or it rejects the whole token.
         let with_same_id = self.session.find_objects(&Attributes::new().with(A::ID, id.clone()))?;
         let is_taken = with_same_id.iter().any(|object| entry.classes().contains(&object.class));
         Ok(if is_taken { key_id::random() } else { id })
     }
 
-    /// Has a node generate the entry's secret key or key pair.
+    /// Generates the entry's secret key or key pair on a node.
     fn generate_in_cluster(&mut self, entry: &Entry, spec: &KeySpec, id: &[u8]) -> Result<(), CliError> {
         let mechanism = spec.mechanism();
         if entry.classes() == [SecretKey] {
@@ -196,7 +206,8 @@ impl<'a> Loader<'a> {
 
         // Generating a pair can take seconds, and the node continues even if this process is killed. Running
         // the command again would then add a second pair. To prevent that, the pair is generated as session
-        // keys and persisted afterwards, unless the keys are unmodifiable.
+        // keys, which end with this process, and persisted afterwards. Unmodifiable keys can't be persisted,
+        // so they are generated as token keys, for which `Persist` does nothing.
         let mut public = merged(entry.template(PublicKey, id, self.profile), spec.parameters());
         let mut private = entry.template(PrivateKey, id, self.profile);
         let is_unmodifiable = private.bool(A::MODIFIABLE) == Some(false);
@@ -215,7 +226,7 @@ impl<'a> Loader<'a> {
     /// Stores an issuer's certificate with its subject as the label, unless the user already has the
     /// certificate under any label.
     fn add_issuer(&mut self, issuer: &Certificate) -> Result<(), CliError> {
-        if !self.own_objects(&issuer.attributes())?.is_empty() {
+        if !self.owned_objects(&issuer.attributes())?.is_empty() {
             return Ok(());
         }
 
@@ -225,8 +236,8 @@ impl<'a> Loader<'a> {
     }
 
     fn create(&mut self, template: Attributes) -> Result<(), CliError> {
-        // With the `cloudhsm` profile, only a library that has certificate storage enabled may store
-        // certificates.
+        // The request claims to come from a library with certificate storage, because with the `cloudhsm`
+        // profile no other library may store certificates.
         let extras = Extras { library: Library::Pkcs11WithCertificates, ..Extras::default() };
         let object =
             self.session.call_with_extras(None, &extras, &Request::Create { template })?.into_object()?;
@@ -240,9 +251,9 @@ impl<'a> Loader<'a> {
             return Ok((entry.public_key_info(), entry.certificate.clone()));
         }
 
-        let stored = entry.compare(&self.stored_objects(entry)?, self.profile).map_err(|problem| {
+        let stored = entry.compare(&self.stored_objects(entry)?, self.profile).map_err(|conflict| {
             let label = quoted_label(&entry.label);
-            CliError::new(ErrorCode::Key, format!("another client has changed {label} meanwhile: {problem}"))
+            CliError::new(ErrorCode::Key, format!("another client has changed {label} meanwhile: {conflict}"))
         })?;
         let public_key = stored.get(PrivateKey).and_then(StoredObject::public_key_info);
         Ok((public_key, stored.get(ObjectClass::Certificate).and_then(StoredObject::certificate)))
@@ -258,7 +269,8 @@ impl<'a> Loader<'a> {
             template.set(A::ID, id.clone());
         }
 
-        // With the `cloudhsm` profile, the check value of a generic secret can be searched for, but not read.
+        // The check value is compared by searching for it, because with the `cloudhsm` profile, that of a
+        // generic secret can't be read.
         let with_check_value = match entry.check_value() {
             Some(check_value) => {
                 self.session.find_objects(&template.clone().with(A::CHECK_VALUE, &check_value[..]))?
@@ -267,7 +279,7 @@ impl<'a> Loader<'a> {
         };
 
         let mut objects = Vec::new();
-        for info in self.own_objects(&template)? {
+        for info in self.owned_objects(&template)? {
             let attributes =
                 self.session.attributes(info.handle, &StoredObject::compared_attributes(info.class))?;
             let has_check_value = with_check_value.iter().any(|found| found.handle == info.handle);
@@ -278,17 +290,17 @@ impl<'a> Loader<'a> {
 
     /// Finds the token keys and certificates that the logged-in user owns. Other users' objects are ignored,
     /// because any user can create an object with any label.
-    fn own_objects(&self, template: &Attributes) -> Result<Vec<ObjectInfo>, CliError> {
+    fn owned_objects(&self, template: &Attributes) -> Result<Vec<ObjectInfo>, CliError> {
         let user = self.session.require_login()?.user;
 
-        let mut own = Vec::new();
+        let mut owned = Vec::new();
         for object in self.session.find_objects(&template.clone().with(A::TOKEN, true))? {
             let is_relevant = object.class.is_key() || object.class == ObjectClass::Certificate;
             if is_relevant && self.session.ownership(object.handle)?.owner.as_ref() == Some(&user) {
-                own.push(object);
+                owned.push(object);
             }
         }
-        Ok(own)
+        Ok(owned)
     }
 }
 

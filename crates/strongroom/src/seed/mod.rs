@@ -1,5 +1,8 @@
-//! Combines the seed file of `--seed` with the other options of `up`, `run` or `explore`, into a description
-//! of the clusters and objects that must exist.
+//! Determines the clusters and objects that `up`, `run` or `explore` must create.
+//!
+//! A seed file, passed with `--seed`, is a TOML file that lists PKCS#11 tokens with their keys and
+//! certificates. Each token becomes a cluster. This module merges the file with the other command-line
+//! options.
 
 pub(crate) mod loader;
 mod public_files;
@@ -31,11 +34,11 @@ pub(crate) struct Seed {
     pub(crate) fingerprint: String,
 }
 
-/// One cluster of a seed, with the keys and certificates that it must have.
+/// One token of a seed: its cluster, and the keys and certificates that the cluster must have.
 pub(crate) struct Token {
     /// The options from the command line, completed with the values from the seed file.
     pub(crate) new_cluster: NewCluster,
-    /// The entries, each with its location in the seed file for error messages.
+    /// The keys and certificates, each with its location in the seed file for error messages.
     entries: Vec<(String, Entry)>,
 }
 
@@ -49,6 +52,8 @@ impl Seed {
 
         let content = files::read_small(path)?;
         let mut fingerprint = digest(Hash::Sha256, &[&content]);
+
+        // The parser calls the closure for each file that an entry names, relative to the seed file.
         let parsed = strongroom_seed::parse(&content, &mut |name| {
             let file = read_entry_file(&path.with_file_name("").join(name))?;
             fingerprint = digest(Hash::Sha256, &[&fingerprint, &file]);
@@ -121,7 +126,8 @@ fn merge_options(
 ) -> Result<NewCluster, CliError> {
     let mut merged = options.clone();
 
-    // `--cluster` and `--token-label` apply only to the first token.
+    // `--cluster` and `--token-label` apply only to the first token. Later clusters are named after their
+    // token labels.
     if !earlier_tokens.is_empty() {
         let name = token.label.as_deref().and_then(cluster_name_from_label);
         merged.cluster = name.unwrap_or_else(|| format!("token-{}", earlier_tokens.len()));
@@ -141,6 +147,7 @@ fn merge_options(
         merged.officer_password = Some(validated_pin(options, "so_pin", pin, "--officer-password PASSWORD")?);
     }
 
+    // The file's `pin` is the password of the default crypto user, `app`.
     if let Some(pin) = &token.pin {
         let first_user = UserName::first_user();
         if merged.crypto_users.is_empty() {
@@ -155,24 +162,24 @@ fn merge_options(
     Ok(merged)
 }
 
-/// Checks a PIN from the seed file against the password limits of the cluster's profile. The error names the
-/// file's `field`, and the command-line `option` that overrides the field.
+/// Checks a PIN from the seed file against the password limits of the cluster's profile. The error message
+/// includes the file's `field`, and `override_option`, with which the user can override that field.
 fn validated_pin(
     options: &NewCluster,
     field: &str,
     pin: &str,
-    option: &str,
+    override_option: &str,
 ) -> Result<PasswordArg, CliError> {
     let profile = options.node_profile().unwrap_or(Profile::Standard);
     PasswordLimits::check(ProfileSettings::new(profile, options.new_cloudhsm_options()), pin.as_bytes())
         .map_err(|rule| {
-            invalid_seed_error(format!("{field} {rule}. Change it, or override it with {option}"))
+            invalid_seed_error(format!("{field} {rule}. Change it, or override it with {override_option}"))
         })?;
     Ok(PasswordArg::from(pin))
 }
 
-/// Rejects a token whose label or cluster name is already taken. Applications select tokens by label, and
-/// commands select clusters by name.
+/// Rejects a token whose label or cluster name is already taken. Both must be unique, because applications
+/// select tokens by label, and commands select clusters by name.
 fn check_distinct(options: &NewCluster, earlier_tokens: &[Token]) -> Result<(), CliError> {
     if earlier_tokens.iter().any(|token| token_label(&token.new_cluster) == token_label(options)) {
         return Err(invalid_seed_error("an earlier token has the same label: change one"));

@@ -1,5 +1,5 @@
-//! Exports the public keys and certificates of a seed as PEM files, so that a test can verify signatures or
-//! encrypt data without the HSM.
+//! Exports the public keys and certificates that `--seed` has loaded as PEM files, so that a test can verify
+//! signatures or encrypt data without the HSM.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -18,6 +18,8 @@ use crate::system::files;
 /// The maximum length of a file name without its extension, in bytes. File systems allow 255 for the whole
 /// name.
 const MAX_STEM_LEN: usize = 200;
+/// The length of the hash that ends a truncated file name, in bytes before hexadecimal encoding.
+const NAME_HASH_LEN: usize = 8;
 
 /// Writes a public key to `LABEL.pem`, and its certificate chain, if there is one, to `LABEL.crt`. Files that
 /// already have the right content aren't touched.
@@ -64,6 +66,7 @@ fn file_stem(label: &str) -> String {
         return encoded;
     }
 
-    let hash = hex(&digest(Hash::Sha256, &[label.as_bytes()])[..8]);
-    format!("{}-{hash}", &encoded[..MAX_STEM_LEN - hash.len() - 1])
+    let hash = hex(&digest(Hash::Sha256, &[label.as_bytes()])[..NAME_HASH_LEN]);
+    let suffix = format!("-{hash}");
+    format!("{}{suffix}", &encoded[..MAX_STEM_LEN - suffix.len()])
 }

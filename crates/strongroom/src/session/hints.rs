@@ -1,5 +1,9 @@
 //! Builds hints for rejected requests, mostly the commands that obtain a missing quorum approval.
 //!
+//! An operation that a quorum protects takes three steps. The user requests a quorum token, which is a file.
+//! Enough approvers sign that file with their registered keys. Then the user repeats the command with the
+//! file.
+//!
 //! The suggested commands must work exactly as they are printed.
 
 use std::collections::BTreeSet;
@@ -22,7 +26,7 @@ use crate::tokens::{QuorumToken, no_signatures_error};
 #[derive(Debug, Default)]
 pub(super) struct Invocation {
     access: Access,
-    /// Whether the command is meant for officers.
+    /// Whether the command is meant for officers, who have the role `admin`.
     needs_officer: bool,
     is_interactive: bool,
     /// The quorum tokens that the command passes to the cluster.
@@ -49,15 +53,15 @@ impl Invocation {
         }
     }
 
-    /// Returns the command line that runs `words` against the same cluster as the running command.
-    fn command(&self, words: &str) -> String {
-        let line = suggestions::command(words);
+    /// Returns a command line with `arguments` that uses the same cluster as the running command.
+    fn command(&self, arguments: &str) -> String {
+        let line = suggestions::command(arguments);
         if self.is_interactive { line.trim_start_matches("strongroom ").to_owned() } else { line }
     }
 
-    /// Returns the command line that runs `words` with the same cluster and login as the running command.
-    fn command_with_login(&self, words: &str) -> String {
-        let mut line = self.command(words);
+    /// Returns a command line with `arguments` that uses the same cluster and login as the running command.
+    fn command_with_login(&self, arguments: &str) -> String {
+        let mut line = self.command(arguments);
         if let Some(user) = &self.access.login_username {
             line += &format!(" --login-username {user}");
         }
@@ -72,13 +76,14 @@ impl Session {
     /// Converts a node's rejection of `request`, and adds a hint if one is known.
     ///
     /// Errors while building the hint are ignored, because the rejection itself is more useful to the user.
-    pub(super) fn with_hint(&self, error: Error, request: &Request) -> CliError {
+    pub(super) fn rejection_error(&self, error: Error, request: &Request) -> CliError {
+        // Quorum errors are recognized by their messages, which are cloudhsm-cli's fixed texts.
         let is_approval_missing = Service::ALL.iter().any(|service| error.message == service.refusal());
         let hint = if is_approval_missing {
             let requirements = self.required_tokens(request).unwrap_or_default();
             self.request_approval_hint(&requirements).ok().filter(|hint| !hint.commands.is_empty())
         } else if error.message.starts_with(Service::TOO_FEW_APPROVALS) {
-            self.complete_approval_hint()
+            self.missing_approvals_hint()
         } else if error.message == Service::INVALID_PAIR {
             self.invalid_signature_hint()
         } else if error.code == ReturnCode::USER_NOT_LOGGED_IN {
@@ -90,22 +95,23 @@ impl Session {
         CliError::from(error).with_hint(hint)
     }
 
-    /// Returns the extras that pass quorum tokens with a request. The session keeps the tokens, so that a
-    /// hint can name their files if the request is rejected.
+    /// Returns the [`Extras`] that attach quorum tokens to a request, or an error if a token is unsigned. The
+    /// session also keeps the tokens, so that a hint can name their files if the request is rejected.
     pub(crate) fn approval_extras(&self, tokens: Vec<QuorumToken>) -> Result<Extras, CliError> {
         let approvals: Vec<_> = tokens.iter().map(|token| token.approval.clone()).collect();
         self.state.invocation.borrow_mut().tokens = tokens;
 
         if approvals.iter().any(|approval| approval.signatures.is_empty()) {
-            return Err(no_signatures_error().with_hint(self.complete_approval_hint()));
+            return Err(no_signatures_error().with_hint(self.missing_approvals_hint()));
         }
         Ok(Extras { approvals, ..Extras::default() })
     }
 
-    /// Fails with the error that a node would return if changes to users need a quorum. Checking early spares
-    /// the user typing a new password twice for a request that would be rejected.
+    /// Fails with the error that a node would return if changes to users need a quorum. Checking early keeps
+    /// the user from typing a new password twice for a request that would be rejected.
     pub(crate) fn check_users_need_no_approval(&self) -> Result<(), CliError> {
         let requirement = self.quorum_requirement(Service::User, None)?;
+        // A quorum applies only to officers' requests, and only if its value is at least 2.
         if self.require_login()?.role != Role::Admin || requirement.approvals <= 1 {
             return Ok(());
         }
@@ -128,8 +134,8 @@ impl Session {
         Ok(QuorumRequirement { service, key, approvals })
     }
 
-    /// Returns the commands that add the missing approvals to the token in `token_file`. `signers` have
-    /// approved already.
+    /// Returns the commands that add the missing approvals to the token in `token_file`. `signers` are the
+    /// users who have already approved it.
     pub(crate) fn approval_commands(
         &self,
         token_file: &Path,
@@ -169,8 +175,8 @@ impl Session {
         Ok(commands)
     }
 
-    /// Returns the hint for a request that was sent without the quorum tokens that it needs. `requirements`
-    /// is the result of [`Self::required_tokens`].
+    /// Returns the hint for a request that was sent without the quorum tokens that it needs. Each requirement
+    /// is paired with the command-line option that passes its token, such as `--approval`.
     fn request_approval_hint(&self, requirements: &[(&str, QuorumRequirement)]) -> Result<Hint, CliError> {
         let mut commands = Vec::new();
         let mut options = Vec::new();
@@ -194,7 +200,7 @@ impl Session {
     }
 
     /// Returns the hint for quorum tokens that have too few approvals.
-    fn complete_approval_hint(&self) -> Option<Hint> {
+    fn missing_approvals_hint(&self) -> Option<Hint> {
         let mut commands = Vec::new();
         for token in &self.state.invocation.borrow().tokens {
             let (service, key) = token.subject()?;
@@ -211,7 +217,8 @@ impl Session {
 
     /// Returns the hint for a quorum token with an invalid signature.
     fn invalid_signature_hint(&self) -> Option<Hint> {
-        // A cluster that imitates cloudhsm-cli returns the same error for other causes too.
+        // A cluster that imitates cloudhsm-cli returns the same error for other causes too, so the hint could
+        // be wrong there.
         if self.imitates_cloudhsm_cli().ok()? {
             return None;
         }
@@ -250,6 +257,7 @@ impl Session {
                     ("--payload-approval", self.wrap_requirement(*key)?),
                     ("--wrapping-approval", self.wrap_requirement(*wrapping)?),
                 ];
+                // Either key may be unprotected: a quorum value below 2 needs no token.
                 requirements.retain(|(_, requirement)| requirement.approvals > 1);
                 return Ok(requirements);
             }
@@ -291,12 +299,14 @@ impl Session {
             users.retain(|user| owner.as_ref() == Some(&user.name) || acl.share_with.contains(&user.name));
         }
 
+        // `quorum` is whether the user has registered a key. `false` sorts first, hence the negation.
         users.sort_by_key(|user| !user.quorum);
         Ok(users)
     }
 }
 
-/// Removes repeated commands, so that a user who approves two tokens creates and registers only one key.
+/// Removes repeated commands. Otherwise, a user who approves two tokens would be told twice to create and
+/// register a key.
 fn deduplicated(mut commands: Vec<String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     commands.retain(|command| seen.insert(command.clone()));

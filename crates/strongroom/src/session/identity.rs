@@ -42,7 +42,7 @@ pub(super) struct Identity {
 /// A password with its origin, which decides what happens if the cluster rejects the password.
 #[derive(Clone)]
 pub(super) enum Password {
-    /// The caller has supplied the password, for example in an environment variable.
+    /// The user has supplied the password, for example in an environment variable.
     Given(Zeroizing<String>),
     /// The password is from `secrets.json`, and is removed from there if it's wrong.
     Saved(Zeroizing<String>),
@@ -51,8 +51,8 @@ pub(super) enum Password {
 }
 
 impl Session {
-    /// Returns the user that the command line names, or else the one that the environment names, or else the
-    /// user with `default_role` that `strongroom up` has created.
+    /// Returns the user to log in as. That is the user from the command line, or else from the environment,
+    /// or else the user with `default_role` that `strongroom up` has created.
     pub(super) fn identity(&self, access: &Access, default_role: Role) -> Result<Identity, CliError> {
         if !access.names_login()
             && let Some(identity) = from_environment(&LOGIN_VARIABLES, default_role)?
@@ -75,20 +75,20 @@ impl Session {
         Ok(Identity { role, user, password })
     }
 
-    /// Adapts an identity that may come from a clone of this cluster, preferring the password that is saved
-    /// for this cluster.
+    /// Replaces the saved password of an identity with the one that is saved for this cluster, if there is
+    /// one. This is for replication, where the identity may come from the other cluster.
     ///
-    /// A password that is saved only for the clone counts as [`Password::Given`], so that nothing is removed
-    /// from `secrets.json` if this cluster rejects it.
+    /// A password that is saved only for the other cluster counts as [`Password::Given`], so that nothing is
+    /// removed from `secrets.json` if this cluster rejects it.
     pub(super) fn with_own_saved_password(&self, identity: Identity) -> Result<Identity, CliError> {
-        let Identity { role, user, password: Password::Saved(clone_password) } = identity else {
+        let Identity { role, user, password: Password::Saved(original_password) } = identity else {
             return Ok(identity);
         };
 
         let mut secrets = Secrets::load_if_readable(self.home())?;
         let password = match secrets.user_mut(self.cluster(), role, &user) {
             Some(saved) => Password::Saved(Zeroizing::new(saved.password.clone())),
-            None => Password::Given(clone_password),
+            None => Password::Given(original_password),
         };
         Ok(Identity { role, user, password })
     }
@@ -128,7 +128,7 @@ impl Session {
     }
 }
 
-/// Returns the user that the environment names for the destination of a replication.
+/// Returns the user for the destination cluster of a replication, if the environment specifies one.
 pub(super) fn for_destination(default_role: Role) -> Result<Option<Identity>, CliError> {
     from_environment(&DESTINATION_VARIABLES, default_role)
 }
@@ -138,9 +138,11 @@ fn from_environment(
     candidates: &[LoginVariables; 2],
     default_role: Role,
 ) -> Result<Option<Identity>, CliError> {
-    // `strongroom run` sets Strongroom's own variables, which must not override those that a script sets for
-    // cloudhsm-cli.
-    let candidates = if cloudhsm_cli::is_invoked() { &candidates[1..] } else { candidates };
+    // When the program imitates cloudhsm-cli, it ignores Strongroom's own variables. `strongroom run` sets
+    // them, and they would override the variables that a script sets for cloudhsm-cli.
+    let [_, cloudhsm_variables] = candidates;
+    let candidates =
+        if cloudhsm_cli::is_invoked() { std::slice::from_ref(cloudhsm_variables) } else { candidates };
 
     for variables in candidates {
         let Some(pin) = read_variable(variables.pin)?.map(Zeroizing::new) else { continue };

@@ -22,7 +22,8 @@ pub(crate) struct LoggedInUser {
 }
 
 impl Session {
-    /// Logs in to one of the daemon's clusters as its first crypto user, with the saved password.
+    /// Logs in to one of the daemon's clusters as its default crypto user, with the password from
+    /// `secrets.json`.
     ///
     /// The login ignores the environment, and changes neither `client.toml` nor the cluster.
     pub(crate) fn log_in_as_first_user(home: &Home, cluster: &str) -> Result<Self, CliError> {
@@ -38,6 +39,7 @@ impl Session {
         let config = select_cluster(client_toml::preview(home, cluster)?, Some(cluster))?;
         let session = Self::new(home.clone(), config);
         session.log_in(Role::CryptoUser, user, &saved.password, None)?;
+        // A logout would commit a change to the cluster.
         session.state.skips_logout.set(true);
         Ok(session)
     }
@@ -86,6 +88,8 @@ impl Session {
 
     /// Returns the logged-in user, or `None` if there is no login or the nodes have invalidated it.
     pub(crate) fn logged_in_user(&self) -> Option<LoggedInUser> {
+        // The client has no identity once the nodes have invalidated the login, and `logged_in` is then
+        // stale.
         self.client().identity()?;
         self.state.logged_in.borrow().clone()
     }
@@ -108,7 +112,8 @@ impl Session {
     /// Returns the error for a failed login with a saved password. If the password is certainly wrong, it's
     /// also removed from `secrets.json`.
     pub(crate) fn saved_login_error(&self, error: Error, role: Role, user: &UserName) -> CliError {
-        // A user with a second factor is rejected with the same code even if the password is right.
+        // A user with a second factor gets `PIN_INCORRECT` even for the right password, so that user's saved
+        // password must be kept.
         if error.code != ReturnCode::PIN_INCORRECT || self.may_have_second_factor(role, user) {
             return error.into();
         }
@@ -121,12 +126,12 @@ impl Session {
     /// Returns true if the user has a second factor, or if the list of users can't be read.
     fn may_have_second_factor(&self, role: Role, user: &UserName) -> bool {
         let Ok(Response::Users(users)) = self.call(&Request::ListUsers) else { return true };
-        users.iter().any(|info| info.role == role && info.name == *user && info.mfa)
+        users.iter().any(|candidate| candidate.role == role && candidate.name == *user && candidate.mfa)
     }
 
-    /// Returns whether a node may still have a user's previous password. That applies to a disconnected node,
-    /// and to a node that has missed changes to users: with the `cloudhsm` profile, it doesn't catch up on
-    /// them.
+    /// Returns whether any node may still have a user's previous password. Such a node is disconnected from
+    /// its cluster, or has missed changes to users. With the `cloudhsm` profile, nodes don't catch up on
+    /// those changes.
     fn has_stale_node(&self) -> bool {
         let Ok(Some(status)) = daemon::status(self.home()) else { return false };
         status

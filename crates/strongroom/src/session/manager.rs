@@ -64,9 +64,9 @@ impl SessionManager {
     /// 4. the user with `default_role` that `strongroom up` has created.
     pub(crate) fn login(&self, access: &Access, default_role: Role) -> Result<Session, CliError> {
         let session = if self.is_interactive() && !access.names_login() {
-            self.existing_login(&access.selector)?
+            self.logged_in_session(&access.selector)?
         } else {
-            new_login(access, default_role)?
+            log_in_on_new_session(access, default_role)?
         };
 
         session.state.invocation.replace(Invocation::new(access, default_role, self.is_interactive()));
@@ -87,7 +87,8 @@ impl SessionManager {
         Ok((session, extras))
     }
 
-    /// Returns the source and the destination of a replication, or `None` if both are the same cluster.
+    /// Returns the access options for `[source, destination]` of a replication, or `None` if both are the
+    /// same cluster.
     pub(crate) fn replication_pair(
         &self,
         access: &Access,
@@ -119,8 +120,8 @@ impl SessionManager {
         let source = self.connect(&source_access.selector)?;
         let destination = self.connect(&destination_access.selector)?;
 
-        // Clones have the same users, but no passwords are saved for the clone that was restored from a
-        // backup.
+        // Replication is between clones, which have the same users. A clone that was restored from a backup
+        // has no saved passwords, so if it's the source, the destination's identity is used.
         let source_has_no_secrets = Secrets::load_if_readable(source.home())
             .is_ok_and(|secrets| secrets.get(source.cluster()).is_none());
         let identity = if source_has_no_secrets {
@@ -133,13 +134,18 @@ impl SessionManager {
         let destination_identity = identity::for_destination(default_role)?.unwrap_or(identity);
         destination.log_in_as(destination.with_own_saved_password(destination_identity)?)?;
 
-        source.state.invocation.replace(Invocation::new(source_access, default_role, false));
-        destination.state.invocation.replace(Invocation::new(destination_access, default_role, false));
+        let is_interactive = false;
+        source.state.invocation.replace(Invocation::new(source_access, default_role, is_interactive));
+        destination.state.invocation.replace(Invocation::new(
+            destination_access,
+            default_role,
+            is_interactive,
+        ));
         Ok([source, destination])
     }
 
     /// Returns the session of interactive mode for a cluster. Fails if no user is logged in to the cluster.
-    fn existing_login(&self, selector: &ClusterSelector) -> Result<Session, CliError> {
+    fn logged_in_session(&self, selector: &ClusterSelector) -> Result<Session, CliError> {
         let session = self.connect(selector)?;
         if session.logged_in_user().is_none() {
             let message = format!(
@@ -153,7 +159,7 @@ impl SessionManager {
 }
 
 /// Logs in on a new session, which no other command shares.
-fn new_login(access: &Access, default_role: Role) -> Result<Session, CliError> {
+fn log_in_on_new_session(access: &Access, default_role: Role) -> Result<Session, CliError> {
     let (home, config) = find_cluster(&access.selector)?;
     let session = open_session(home, config)?;
 
@@ -177,8 +183,8 @@ fn open_session(home: Home, config: ClusterConfig) -> Result<Session, CliError> 
     Ok(session)
 }
 
-/// Returns a copy of `access` that names its cluster explicitly: `cluster` if it's given, and otherwise the
-/// cluster that `access` selects.
+/// Returns a copy of `access` with an explicit cluster name. That is `cluster` if it's `Some`, and otherwise
+/// the cluster that `access` selects.
 fn with_resolved_cluster(access: &Access, cluster: Option<&str>) -> Result<Access, CliError> {
     let mut access = access.clone();
     if let Some(cluster) = cluster {

@@ -1,7 +1,7 @@
 //! A connection to a cluster, for the commands that manage users and keys.
 //!
-//! Commands get a [`Session`] from the [`SessionManager`]. This file has the requests of a session,
-//! `login.rs` logs in and out, and `hints.rs` suggests commands after a request has been rejected.
+//! Commands get a [`Session`] from the [`SessionManager`]. This file sends a session's requests, `login.rs`
+//! logs in and out, and `hints.rs` suggests commands after a request has been rejected.
 
 mod hints;
 mod identity;
@@ -55,8 +55,9 @@ struct SessionState {
     logged_in: RefCell<Option<LoggedInUser>>,
     /// The options of the running command, which the commands in hints have to repeat.
     invocation: RefCell<Invocation>,
-    /// Whether to drop the login without logging out, because a logout is a commit to the cluster. This is
-    /// safe because the login's ticket exists only in this process.
+    /// Whether dropping the session skips the logout, which would commit a change to the cluster. The login's
+    /// ticket (the proof that nodes accept in place of the password) then remains valid. That is safe,
+    /// because only this process has the ticket.
     skips_logout: Cell<bool>,
 }
 
@@ -99,7 +100,7 @@ impl Session {
     /// Sends a request to any node. If the node rejects the request, the error includes a hint where one is
     /// known.
     pub(crate) fn call(&self, request: &Request) -> Result<Response, CliError> {
-        self.try_call(request).map_err(|error| self.with_hint(error, request))
+        self.try_call(request).map_err(|error| self.rejection_error(error, request))
     }
 
     /// Sends a request to any node, and returns the node's own error so that the caller can inspect it.
@@ -119,8 +120,8 @@ impl Session {
         Ok(self.client().send(request, options)?.response)
     }
 
-    /// Sends a request together with quorum approvals or the ACL of a new key. If `handle` is given, the
-    /// request goes to a node that has that object.
+    /// Sends a request together with quorum approvals or the ACL of a new key. The request goes to a node
+    /// that has the object `handle`, or to any node if `handle` is `None`.
     pub(crate) fn call_with_extras(
         &self,
         handle: Option<Handle>,
@@ -129,7 +130,8 @@ impl Session {
     ) -> Result<Response, CliError> {
         let route = handle.map_or(Route::Any, Route::Of);
         let options = SendOptions { route, extras: Some(extras), ..DEFAULT_SEND_OPTIONS };
-        let reply = self.client().send(request, options).map_err(|error| self.with_hint(error, request))?;
+        let reply =
+            self.client().send(request, options).map_err(|error| self.rejection_error(error, request))?;
         Ok(reply.response)
     }
 
@@ -159,9 +161,10 @@ impl Session {
                 let _ = sender.send((index, result));
             });
         }
+        // Dropping the original sender lets the loop below end as soon as all threads have finished.
         drop(sender);
 
-        // A node's result stays a timeout unless its response arrives before the deadline.
+        // Every result starts as a timeout error, and is replaced if the node responds before the deadline.
         let mut results: Vec<_> = nodes.iter().map(|node| Err(timeout_error(*node))).collect();
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
         while let Ok((index, result)) =
@@ -201,8 +204,8 @@ impl Session {
         Ok(self.try_call_for_object(handle, &Request::Ownership { handle })?.into_ownership()?)
     }
 
-    /// Returns the objects of any class that match a template. Session objects on other nodes than the
-    /// responding one aren't included.
+    /// Returns the objects of any class that match a template. Only the responding node's session objects are
+    /// included.
     pub(crate) fn find_objects(&self, template: &Attributes) -> Result<Vec<ObjectInfo>, CliError> {
         read_all_pages(template, |template, after, limit| {
             Ok(self.call(&Request::Find { template, after, limit })?.into_found()?)
@@ -240,7 +243,8 @@ impl Session {
         Ok(self.profile_settings()?.has(Quirk::VendorCli))
     }
 
-    /// Returns whether `quirk` is on, for a quirk that takes effect only together with [`Quirk::VendorCli`].
+    /// Returns whether a quirk (a CloudHSM behavior that can be turned on or off) is in effect. This is for
+    /// the quirks that apply only while the cluster imitates cloudhsm-cli.
     pub(crate) fn has_cli_quirk(&self, quirk: Quirk) -> Result<bool, CliError> {
         Ok(self.imitates_cloudhsm_cli()? && self.profile_settings()?.has(quirk))
     }

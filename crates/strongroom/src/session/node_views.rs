@@ -47,7 +47,8 @@ pub(crate) fn query_all_nodes<T>(
         views.insert(*node, view);
     }
 
-    // Without any response, the command would print an empty list, as if the cluster had no entries.
+    // If no node has responded, fail instead of letting the command print an empty list, as if the cluster
+    // had no entries.
     if let Some(error) = connection_error
         && views.values().all(Option::is_none)
     {
@@ -86,7 +87,8 @@ fn describe_user(name: &UserName, views: &NodeViews<Vec<UserInfo>>) -> Json {
     })
 }
 
-/// Describes whether a user has a key for a second factor or for quorum approvals, given each node's flag.
+/// Describes whether a user has registered a key for a second factor or for quorum approvals. `flags` has
+/// that answer from each node. `token-sign` is cloudhsm-cli's name for signing with such a key.
 fn describe_token_sign(flags: impl Iterator<Item = bool>) -> Json {
     match common_value(flags) {
         Some(false) => json!([]),
@@ -98,6 +100,7 @@ fn describe_token_sign(flags: impl Iterator<Item = bool>) -> Json {
 /// Describes a key for `key list --verbose`.
 pub(crate) fn describe_key(session: &Session, key: &ObjectInfo) -> Result<Json, CliError> {
     let mut types = attributes::known_types();
+    // The pseudo-attribute `PUBLIC_HALF` has the SubjectPublicKeyInfo of either key of a pair.
     if key.class != ObjectClass::SecretKey {
         types.push(AttributeType::PUBLIC_HALF);
     }
@@ -138,7 +141,7 @@ struct KeyCopies {
     is_on_all_nodes: bool,
 }
 
-/// A key as one node has it.
+/// One node's copy of a key.
 #[derive(PartialEq)]
 struct KeyCopy {
     ownership: Ownership,
@@ -163,6 +166,7 @@ impl KeyCopies {
                     ownership: ownership.into_ownership()?,
                     attributes: attributes.into_attributes()?,
                 }),
+                // A node that is unreachable or doesn't have the key contributes no copy.
                 (Err(error), _) | (_, Err(error)) if is_unreachable(&error) || error.is_missing_object() => {}
                 (Err(error), _) | (_, Err(error)) => return Err(error.into()),
             }
@@ -195,7 +199,8 @@ impl KeyCopies {
                     }
                 }
                 // cloudhsm-cli also shows the flags that PKCS#11 doesn't define for the key's class. They are
-                // usually false, but an EC key can have usages that can't be read through PKCS#11.
+                // taken from the key's usages instead of being false, because an EC key can have usages that
+                // can't be read through PKCS#11.
                 Some(AttributeResult::Invalid) if attributes::is_flag(attribute) => {
                     members.insert(attributes::name(attribute).into(), key.usage.allows(attribute).into());
                 }
@@ -205,7 +210,8 @@ impl KeyCopies {
         members
     }
 
-    /// Describes the users that `select` returns on any node, each with whether all nodes list that user.
+    /// Describes the users that `select` returns for any copy of the key. Each user's `key-coverage` states
+    /// whether all nodes list that user.
     fn describe_users(&self, select: fn(&Ownership) -> &[UserName]) -> Vec<Json> {
         let names: BTreeSet<&UserName> = self.ownerships().flat_map(select).collect();
         let users = names.into_iter().map(|name| {
@@ -224,6 +230,7 @@ fn add_computed_attributes(
     members: &mut Map<String, Json>,
 ) -> Result<(), CliError> {
     if session.imitates_cloudhsm_cli()? {
+        // PKCS#11 doesn't define `CKA_EXTRACTABLE` for public keys, but cloudhsm-cli shows it as true.
         if key.class == ObjectClass::PublicKey {
             members.insert("extractable".into(), true.into());
         }
@@ -250,7 +257,8 @@ fn describe_public_half(key: &ObjectInfo, public_key_info: &Value) -> Vec<(&'sta
     {
         material.set(AttributeType::MODULUS_BITS, u64::from(bits));
     }
-    // With the `cloudhsm` profile, the nodes don't return the check value of an ML-DSA key.
+    // An ML-DSA key's check value is computed here, because nodes with the `cloudhsm` profile don't return
+    // it.
     if key_type == KeyType::MlDsa {
         material.set(AttributeType::CHECK_VALUE, &check_value_of_public_key(public_key_info)[..]);
     }

@@ -27,14 +27,16 @@ fn find_config(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
         return find_cloudhsm_cli_config(selector);
     }
 
-    // The configuration belongs to the caller, and can refer to files that only root can read.
+    // The search runs with the caller's own privileges instead of those of a home directory's owner, because
+    // the configuration can refer to files that only root can read.
     privileges::leave();
     let Choice { path, step } = lookup::for_keys(&selector.home)?;
-    let directory = Home::of_file(&path);
+    let config_directory = Home::of_file(&path);
 
     match step {
+        // The file is the `client.toml` of a home directory, whose daemon may have more clusters.
         Step::Argument | Step::HomeVariable | Step::HomeOfConfig | Step::DefaultHome => {
-            let home = privileges::enter(directory.path())?;
+            let home = privileges::enter(config_directory.path())?;
             let config = match client_toml::load(&home, selector.cluster.as_deref())? {
                 Some(config) => config,
                 None => load_config(&home.client_config())?,
@@ -43,10 +45,14 @@ fn find_config(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
         }
         Step::ConfigVariable => {
             let config = load_config(&path)?;
-            let has_secrets = directory.secrets().symlink_metadata().is_ok();
-            let home = if has_secrets { privileges::enter(directory.path())? } else { directory };
+            // The command switches to the directory's owner only if there are secrets to access.
+            let has_secrets = config_directory.secrets().symlink_metadata().is_ok();
+            let home =
+                if has_secrets { privileges::enter(config_directory.path())? } else { config_directory };
             Ok((home, config))
         }
+        // The file is in one of the other places that the PKCS#11 module searches. It may have AWS's format,
+        // so it's loaded as the module would load it.
         _ => {
             let config = Config::load(Caller::Module)?;
             Ok((privileges::enter(default_home())?, config))
@@ -70,6 +76,7 @@ fn find_cloudhsm_cli_config(selector: &ClusterSelector) -> Result<(Home, Config)
 pub(super) fn load_config(file: &Path) -> Result<Config, CliError> {
     if matches!(file.try_exists(), Ok(false)) {
         let home = Home::of_file(file);
+        // The inventory lists the files that a home directory must have. A listed file has been lost.
         let is_lost = InventoryFile::new(&home).may_list(ListedFile::ClientConfig);
         let action = if is_lost { "write it again" } else { "create a cluster" };
         let up = CommandTarget::of_home(home.path()).command("up");
@@ -94,6 +101,7 @@ pub(crate) fn select_cluster(config: Config, name: Option<&str>) -> Result<Clust
     };
 
     let cluster = clusters.swap_remove(index);
+    // A placeholder table only keeps the later clusters in their slots, and has no cluster behind it.
     if cluster.name.starts_with(ClientFile::UNUSED) {
         let message =
             "the cluster in slot 0 was deleted, or only another machine has it: name one with --cluster";

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use super::privileges::as_caller;
 use crate::error::{CliError, ErrorCode};
 
-/// The maximum size of a file with tokens, keys or signatures, in MiB.
+/// The maximum size of a file with quorum tokens, keys or signatures, in MiB.
 const MAX_SMALL_MIB: u64 = 1;
 /// The maximum size of a file with settings, passwords or a report, in MiB.
 const MAX_SETTINGS_MIB: u64 = 256;
@@ -72,8 +72,10 @@ pub(crate) fn read_with_limit(path: &Path, limit_mib: u64) -> Result<Option<Vec<
     }
 }
 
-/// Passes on the result of reading a file, unless it's an error. In that case, the file gets the extension
-/// `.damaged` so that a restored file can take its place, and the default value is returned.
+/// Returns `read_result`, the result of reading `path`, if it's `Ok`.
+///
+/// Otherwise, the file is renamed to the extension `.damaged` so that a restored file can take its place, and
+/// the default value is returned. If renaming fails, the read error is returned.
 pub(crate) fn or_quarantine<T: Default>(
     path: &Path,
     read_result: Result<T, CliError>,
@@ -101,7 +103,7 @@ pub(crate) fn read_program(path: &Path) -> Result<Vec<u8>, CliError> {
     read_at_most(path, MAX_PROGRAM_MIB).map_err(|error| read_error(path, &error))
 }
 
-/// Reads a small file that the user has named, such as a token, a key or a signature.
+/// Reads a small file that the user has named, such as a quorum token, a key or a signature.
 pub(crate) fn read_small(path: &Path) -> Result<Blob, CliError> {
     read_required(path, MAX_SMALL_MIB)
 }

@@ -17,14 +17,14 @@ const MODULE_VARIABLE: &str = "STRONGROOM_MODULE";
 const OPENSSL_LIBRARY: &str = "libstrongroom_openssl.so";
 /// Where the packages install the OpenSSL library, relative to the directory of this program.
 const PACKAGED_OPENSSL_LIBRARY: &str = "../lib/strongroom/cloudhsm.so";
-/// The file name of the key storage provider for Windows.
+/// The file name of the key storage provider (KSP) for Windows.
 pub(crate) const KSP_LIBRARY: &str = "strongroom_ksp.dll";
 
 /// Returns the absolute path of the PKCS#11 module.
 ///
 /// Unless `STRONGROOM_MODULE` is set, this searches the directory of this program, `../lib`, and the
-/// directories for PKCS#11 modules on Debian and Red Hat. A program with a bundled module first extracts it
-/// into `../lib`.
+/// directories for PKCS#11 modules on Debian and Red Hat. If this program was built with an embedded copy of
+/// the module, that copy is first written to `../lib`.
 pub(crate) fn find_module() -> Result<PathBuf, CliError> {
     if let Some(path) = env::var_os(MODULE_VARIABLE).map(PathBuf::from) {
         return canonical(&path).map_err(|error| {
@@ -55,8 +55,8 @@ pub(crate) fn find_module() -> Result<PathBuf, CliError> {
 
 /// Returns the content of the PKCS#11 module.
 ///
-/// Unlike [`find_module`], this doesn't extract a bundled module, which under sudo would leave a file owned
-/// by root in the user's directory.
+/// Unlike [`find_module`], this doesn't write an embedded module to disk. Under sudo, that would leave a
+/// root-owned file in the user's directory.
 pub(crate) fn read_module() -> Result<Vec<u8>, CliError> {
     #[cfg(bundled_module)]
     if env::var_os(MODULE_VARIABLE).is_none() {
@@ -110,6 +110,7 @@ fn program_directory() -> Result<PathBuf, CliError> {
     Ok(program.parent().unwrap_or(Path::new("/")).to_owned())
 }
 
+/// Returns the canonical path of the first of `paths` that is a regular file.
 fn first_existing_file(paths: &[PathBuf]) -> Option<PathBuf> {
     paths.iter().find_map(|path| canonical(path).ok().filter(|path| path.is_file()))
 }

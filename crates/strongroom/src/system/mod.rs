@@ -1,5 +1,4 @@
-//! Access to the local machine: files, the privileges that they are accessed with, and the installed
-//! libraries.
+//! Access to the local machine: its files, the process's privileges, and the installed libraries.
 
 pub(crate) mod files;
 pub(crate) mod libraries;

@@ -1,10 +1,12 @@
 //! Drops root's privileges to those of the home directory's owner.
 //!
-//! The packages run the daemon as a user who is trusted with the keys, but not with the machine. That user
-//! can put symbolic links into the home directory, and a command into its configuration, and root must not
-//! follow either. Therefore commands obtain a home directory only from [`enter`], after which they have no
-//! more privileges than its owner. Access to a file outside the home directory is an explicit exception, made
-//! with [`as_caller`].
+//! The Linux packages run the daemon as a user who is trusted with the keys, but not with the machine. That
+//! user can put symbolic links into the home directory, and a command into its configuration. Root must
+//! neither follow those links nor run that command.
+//!
+//! Therefore commands obtain a home directory only from [`enter`], after which they have no more privileges
+//! than its owner. Access to a file outside the home directory is an explicit exception, made with
+//! [`as_caller`].
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -19,6 +21,9 @@ static ENTERED_HOME: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 /// Returns the home directory at `path`. If root runs the command and another user owns the directory, the
 /// command continues as that user.
+///
+/// This also repairs file modes that Kubernetes has widened, and disables flushes in a temporary home
+/// directory.
 pub(crate) fn enter(path: impl AsRef<Path>) -> Result<Home, CliError> {
     let home = Home::new(path);
     leave();
@@ -32,9 +37,9 @@ pub(crate) fn enter(path: impl AsRef<Path>) -> Result<Home, CliError> {
         *ENTERED_HOME.lock().unwrap_or_else(PoisonError::into_inner) = Some(canonical_path);
     }
 
-    // Kubernetes can apply a pod's `fsGroup` to the file modes even while the daemon is running, so every
-    // command undoes that. If this fails, as on a read-only volume, the commands that need private files
-    // report the problem.
+    // Kubernetes gives a pod's `fsGroup` access to the files, even while the daemon is running, so every
+    // command makes them private again. An error, as on a read-only volume, is ignored here. The commands
+    // that need private files report it.
     let _ = home.undo_fs_group();
     home.skip_flushes_if_temporary();
     Ok(home)
@@ -52,27 +57,32 @@ pub(crate) fn leave() {
 /// Runs `work`, which accesses a file that the user has named, with the privileges that the command started
 /// with.
 ///
-/// If `path` leads through the home directory, `work` runs as the directory's owner instead, because the
+/// If `path` passes through the home directory, `work` runs as the directory's owner instead, because the
 /// owner controls where such a path resolves to.
 pub(crate) fn as_caller<T: Send>(path: &Path, work: impl FnOnce() -> T + Send) -> T {
     let Some(home) = entered_home() else { return work() };
 
     match process::as_root(|| is_outside_home(path, &home)) {
-        Ok(true) => process::as_root(work).unwrap_or_else(|work| work()),
+        Ok(true) => as_root_if_possible(work),
         _ => work(),
     }
 }
 
 /// Runs `work` with the privileges that the command started with, whichever files it accesses. This is for
 /// the search for a configuration file, whose path isn't known in advance.
-pub(crate) fn with_callers_rights<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+pub(crate) fn with_callers_privileges<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     if entered_home().is_none() {
         return work();
     }
+    as_root_if_possible(work)
+}
+
+/// Runs `work` as root. If the process can't become root again, `work` runs with the current privileges.
+fn as_root_if_possible<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     process::as_root(work).unwrap_or_else(|work| work())
 }
 
-/// Returns whether neither `path` nor any of its ancestors resolves to a place inside `home`.
+/// Returns whether neither `path` nor any of its ancestors resolves to a path inside `home`.
 fn is_outside_home(path: &Path, home: &Path) -> bool {
     let Ok(path) = std::path::absolute(path) else { return false };
     !path

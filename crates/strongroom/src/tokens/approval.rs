@@ -1,4 +1,7 @@
-//! Reads, writes and signs the files of quorum tokens.
+//! Reads, writes and signs quorum token files.
+//!
+//! A quorum token is what approvers sign to allow one user to perform one operation. Its `approval_data`
+//! identifies that operation, and has a part of [`PART_LEN`] bytes from each node. [`File`] defines the JSON.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -54,7 +57,8 @@ struct Signed {
 }
 
 impl QuorumToken {
-    /// Returns the service and the key that the token is for, or `None` if its data is malformed.
+    /// Returns the service and the key that the token is for, or `None` if its data is malformed or isn't
+    /// that of a quorum token. A service is a group of operations that share a quorum, such as `user`.
     pub(crate) fn subject(&self) -> Option<(Service, Option<Handle>)> {
         let subject = Subject::from_parts(self.approval.data.chunks(PART_LEN))?;
         match subject.purpose {
@@ -81,8 +85,8 @@ impl File {
         let signature = key.sign_to_base64(&digest(Hash::Sha256, &[data]))?;
         self.signatures.retain(|entry| !entry.username.eq_ignore_ascii_case(user.as_str()));
 
-        // The signatures are deterministic, so an identical one comes from the same key. Two users can't
-        // register the same key, so one of the two names must be wrong.
+        // A key may sign under only one name, because two users can't register the same key. Signatures are
+        // deterministic, so an identical signature reveals that this key has already signed.
         if let Some(duplicate) = self.signatures.iter().find(|entry| entry.signature == signature) {
             return Err(token_file_error(format!(
                 "this key has already signed the token as {:?}: give the key of {user}. If that name is wrong, \
@@ -106,8 +110,8 @@ impl File {
     }
 }
 
-/// Writes a new, unsigned quorum token. For the services that protect a key, `protected_key` has the service
-/// and the key, which the file then states in readable form.
+/// Writes a new, unsigned quorum token. If the token is for an operation on a key, `protected_key` has the
+/// service and the key, and the file shows both in readable form.
 pub(crate) fn write_token(
     path: &Path,
     data: &[u8],

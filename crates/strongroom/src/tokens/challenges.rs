@@ -1,5 +1,7 @@
 //! Reads, writes and signs challenge files. A user signs one challenge from each node to register an approval
 //! key, or to log in with a second factor.
+//!
+//! The format is cloudhsm-cli's, which calls the entry for each challenge a "token".
 
 use std::path::Path;
 
@@ -59,8 +61,7 @@ impl File {
         !self.tokens.is_empty() && self.tokens.iter().all(Token::has_only_digest)
     }
 
-    /// Returns the request that the challenges encode, or `None` if a challenge is missing or has been
-    /// edited.
+    /// Returns what the challenges would authorize, or `None` if a challenge is missing or has been edited.
     pub(super) fn subject(&self) -> Option<Subject> {
         let challenges: Vec<Blob> =
             self.tokens.iter().map(Token::embedded_challenge).collect::<Option<_>>()?;
@@ -101,26 +102,9 @@ impl Token {
         Some(challenge)
     }
 
-    /// Returns the challenge that this entry is for: one of `issued` if that list is given, and otherwise the
-    /// embedded one. `path` and the entry's `number` are for the error message.
-    fn challenge(&self, issued: Option<&[Blob]>, path: &Path, number: usize) -> Result<Blob, CliError> {
-        let file_name = path.display();
-        let Some(issued) = issued else {
-            return self.embedded_challenge().ok_or_else(|| {
-                token_file_error(format!(
-                    "token {number} of {file_name} was edited: `unsigned` isn't the SHA-256 of `approval_data`. \
-                     Generate a new file"
-                ))
-            });
-        };
-
-        let matching =
-            issued.iter().find(|challenge| to_base64(&challenge_digest(challenge)) == self.unsigned);
-        matching.cloned().ok_or_else(|| {
-            token_file_error(format!(
-                "token {number} of {file_name} isn't from this command: sign the file that it wrote"
-            ))
-        })
+    /// Returns the challenge whose digest is `unsigned`, from those that the nodes have issued.
+    fn find_challenge(&self, issued: &[Blob]) -> Option<Blob> {
+        issued.iter().find(|challenge| to_base64(&challenge_digest(challenge)) == self.unsigned).cloned()
     }
 }
 
@@ -133,7 +117,7 @@ pub(crate) fn write_challenges(
     let tokens = challenges.iter().map(|challenge| Token::new(challenge, format)).collect();
     let mut file = File { version: FILE_VERSION.into(), tokens, unknown: Map::new() };
 
-    // cloudhsm-cli also writes an empty `signatures` member into a registration file.
+    // cloudhsm-cli's registration files have an empty `signatures` member, so this file gets one too.
     if format == ChallengeFormat::Registration {
         file.unknown.insert("signatures".to_owned(), Value::Array(Vec::new()));
     }
@@ -143,6 +127,7 @@ pub(crate) fn write_challenges(
 /// Reads a signed challenge file. Every entry must be signed, but the entries can be in any order.
 ///
 /// For a file that contains only digests, `issued` must have the challenges that the file was written from.
+/// With `None`, the challenges are taken from the file.
 pub(crate) fn read_signed_challenges(
     path: &Path,
     issued: Option<&[Blob]>,
@@ -156,7 +141,10 @@ pub(crate) fn read_signed_challenges(
     let count = file.tokens.len();
     let mut signed: Vec<SignedChallenge> = Vec::with_capacity(count);
     for (number, token) in (1..).zip(&file.tokens) {
-        let data = token.challenge(issued, path, number)?;
+        let data = match issued {
+            Some(issued) => token.find_challenge(issued).ok_or_else(|| foreign_token_error(path, number))?,
+            None => token.embedded_challenge().ok_or_else(|| edited_token_error(path, number))?,
+        };
 
         if token.signed.is_empty() {
             return Err(token_file_error(format!(
@@ -198,6 +186,21 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<File, CliError> {
 
     check_version(path, &file.version)?;
     Ok(file)
+}
+
+fn foreign_token_error(path: &Path, number: usize) -> CliError {
+    let file_name = path.display();
+    token_file_error(format!(
+        "token {number} of {file_name} isn't from this command: sign the file that it wrote"
+    ))
+}
+
+fn edited_token_error(path: &Path, number: usize) -> CliError {
+    let file_name = path.display();
+    token_file_error(format!(
+        "token {number} of {file_name} was edited: `unsigned` isn't the SHA-256 of `approval_data`. \
+         Generate a new file"
+    ))
 }
 
 /// Returns the digest that the user signs for a challenge.

@@ -1,4 +1,5 @@
-//! Encodes and writes the files that commands exchange with other tools: tokens, signatures and wrapped keys.
+//! Encodes and writes the files that commands exchange with other tools: quorum tokens, signatures and
+//! wrapped keys.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -18,8 +19,8 @@ pub(crate) fn to_base64(bytes: &[u8]) -> String {
     Base64::encode_string(bytes)
 }
 
-/// Decodes base64, ignoring a byte-order mark and white space. The `base64` and `openssl` commands wrap their
-/// output into lines.
+/// Decodes base64. A byte-order mark is ignored. So is white space, because the `base64` and `openssl`
+/// commands wrap their output into lines.
 pub(crate) fn from_base64(text: &str) -> Option<Blob> {
     let compact: String =
         without_bom(text).chars().filter(|character| !character.is_ascii_whitespace()).collect();
@@ -34,9 +35,10 @@ pub(super) fn decode_signature(text: &str) -> Option<Blob> {
 /// Returns the possible contents of a file with a signature or a wrapped key: first the decoded bytes if the
 /// file has base64, then the raw bytes.
 ///
-/// The base64 can be the whole file, or the member `data.<member>` in the JSON output of another command. Raw
-/// bytes can happen to be valid base64, so callers try each result in turn, and validate it like any other
-/// input.
+/// The base64 can be the whole file, or the member `data.<member>` in the JSON output of another command.
+///
+/// Raw bytes can happen to be valid base64, so callers try each result in turn, and validate it like any
+/// other input.
 pub(crate) fn possible_decodings(file: Blob, member: &str) -> Vec<Blob> {
     match decode_base64_file(&file, member) {
         Some(decoded) if !decoded.is_empty() => vec![decoded, file],

@@ -1,5 +1,5 @@
-//! Token files: the JSON files that quorum approvers and users with a second factor sign, in the format of
-//! AWS's cloudhsm-cli. These tokens are unrelated to PKCS#11 tokens.
+//! Token files: the JSON files that users sign to approve an operation, to register a key, or to prove a
+//! second factor. They have the format of AWS's cloudhsm-cli, and are unrelated to PKCS#11 tokens.
 //!
 //! There are two kinds. A quorum token (`approval.rs`) collects the signatures of several approvers. A
 //! challenge file (`challenges.rs`) has one challenge from each node, and a single user signs all of them.

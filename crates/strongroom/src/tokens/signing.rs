@@ -65,6 +65,7 @@ impl SigningKey {
 
     fn from_key_file(file: &KeyFile) -> Result<Self, CliError> {
         let key = parse_pkcs8(&file.private_key()?).and_then(|(_, _, key)| {
+            // This conversion only checks that a cluster would register a key of this type and size.
             ApproverKey::from_spki(&key.public_key_info()?)?;
             Ok(Self(key))
         });
@@ -75,19 +76,25 @@ impl SigningKey {
 /// A quorum token or a challenge file, as the signer sees it.
 pub(crate) struct TokenFile {
     content: Content,
+    /// What a signature would authorize, or `None` for a second factor's file.
     subject: Option<Subject>,
 }
 
 enum Content {
-    QuorumToken { file: approval::File, approval_data: Blob, approver_role: Role },
+    /// `approval_data` is decoded from `file`, and `approver_role` is the role that may approve the token.
+    QuorumToken {
+        file: approval::File,
+        approval_data: Blob,
+        approver_role: Role,
+    },
     Challenges(challenges::File),
 }
 
 impl TokenFile {
     /// Reads a token file of either kind.
     ///
-    /// A file is rejected if its data was generated for the other kind, because signing it would authorize
-    /// something that the signer doesn't expect.
+    /// A quorum token that contains registration challenges is rejected, and so is the reverse. Signing such
+    /// a file would authorize something that the signer doesn't expect.
     pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
         let text = read_text(path)?;
 
@@ -112,6 +119,9 @@ impl TokenFile {
 
     /// Adds signatures to a token file, and returns the signed file.
     ///
+    /// `approver` is the signing user. It's required for a quorum token, and must be `None` for a challenge
+    /// file.
+    ///
     /// The file is locked, so that no signature is lost when approvers sign a shared file at the same time.
     /// It's rewritten in place, so that it keeps its owner and mode.
     pub(crate) fn sign(path: &Path, key: &SigningKey, approver: Option<&UserName>) -> Result<Self, CliError> {
@@ -129,6 +139,7 @@ impl TokenFile {
         let mut locked = File::options().write(true).open(path).map_err(io_error)?;
         strongroom_os::files::lock(&locked).map_err(io_error)?;
 
+        // The file is read under the lock, so that it includes the signatures of concurrent approvers.
         let mut token = Self::read(path)?;
         let signed = token.content.sign(path, key, approver)?;
 
@@ -142,8 +153,8 @@ impl TokenFile {
         self.subject.as_ref()
     }
 
-    /// Returns the users who, according to the file, have signed a quorum token. Only a cluster can verify
-    /// that.
+    /// Returns the users who have signed a quorum token, according to the file. Only a cluster can verify
+    /// their signatures.
     pub(crate) fn approvers(&self) -> Vec<&str> {
         match &self.content {
             Content::QuorumToken { file, .. } => file.approvers(),

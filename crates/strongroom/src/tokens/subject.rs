@@ -1,6 +1,7 @@
 //! Decodes the `approval_data` of a quorum token or a challenge, to show signers what they authorize.
 //!
-//! The data has one fixed-size part from each node. `crates/node/src/quorum/data.rs` documents the layout.
+//! The data is a concatenation of fixed-size parts, one from each node. All parts describe the same request.
+//! `crates/node/src/quorum/data.rs` documents the layout.
 
 use std::ops::Range;
 
@@ -24,7 +25,7 @@ const REGISTRATION_SERVICE: u64 = 1;
 /// The latest valid timestamp: the end of the year 9999, in seconds since 1970.
 const MAX_TIMESTAMP: u64 = 253_402_300_799;
 
-/// The request that a token stands for: who wants to do what, and with which key.
+/// The request that a token would authorize: who wants to do what, and with which key.
 pub(crate) struct Subject {
     pub(crate) purpose: Purpose,
     pub(crate) requester: UserName,
@@ -66,11 +67,11 @@ impl Subject {
     }
 
     fn from_part(part: &[u8]) -> Option<Self> {
-        if part.len() != PART_LEN || read_number(&part[VERSION_FIELD]) != LAYOUT_VERSION {
+        if part.len() != PART_LEN || read_big_endian(&part[VERSION_FIELD]) != LAYOUT_VERSION {
             return None;
         }
 
-        let generated = read_number(&part[TIME_FIELD]);
+        let generated = read_big_endian(&part[TIME_FIELD]);
         if generated > MAX_TIMESTAMP {
             return None;
         }
@@ -89,9 +90,10 @@ impl Subject {
     }
 }
 
-/// Returns the purpose that the first part of `approval_data` states.
+/// Returns the purpose that the first part of `approval_data` states, or `None` for an unknown service
+/// number. The data must have at least one whole part.
 pub(super) fn purpose(approval_data: &[u8]) -> Option<Purpose> {
-    let number = read_number(&approval_data[SERVICE_FIELD]);
+    let number = read_big_endian(&approval_data[SERVICE_FIELD]);
     if number == REGISTRATION_SERVICE {
         return Some(Purpose::Registration);
     }
@@ -100,9 +102,9 @@ pub(super) fn purpose(approval_data: &[u8]) -> Option<Purpose> {
 
 /// Returns the key handle in the first part of `approval_data`. It's 0 for services that don't protect a key.
 pub(super) fn key(approval_data: &[u8]) -> Handle {
-    Handle(read_number(&approval_data[KEY_FIELD]))
+    Handle(read_big_endian(&approval_data[KEY_FIELD]))
 }
 
-fn read_number(big_endian: &[u8]) -> u64 {
-    big_endian.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+fn read_big_endian(bytes: &[u8]) -> u64 {
+    bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
 }

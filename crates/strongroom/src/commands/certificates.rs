@@ -24,7 +24,7 @@ use crate::system::files::{self, read_key_file};
 /// A certificate or a certificate signing request (CSR) of a cluster.
 struct PemFile<'a> {
     /// The name of the member in the JSON output.
-    member: &'static str,
+    json_member: &'static str,
     file_name: &'static str,
     pem: &'a str,
 }
@@ -44,7 +44,7 @@ pub(super) fn show(selector: &ClusterSelector, directory: Option<&Path>) -> Resu
     }
 
     let data: Map<String, Value> =
-        pem_files.iter().map(|file| (file.member.to_owned(), Value::from(file.pem))).collect();
+        pem_files.iter().map(|file| (file.json_member.to_owned(), Value::from(file.pem))).collect();
     Ok(text.with_json(Value::Object(data)))
 }
 
@@ -71,6 +71,7 @@ pub(super) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
     let mut warnings = Vec::from_iter(expiry_warning(&certificate, anchor));
     if previous_anchor.is_some_and(|previous| previous != anchor.to_pem()) {
         warnings.push("Clients need the new trust anchor for their next connections over TLS.".to_owned());
+        // The path isn't needed. This call writes the new trust anchor to the file that clients read.
         anchor_file(&home, &cluster).map_err(|error| error.after_success("the certificate was replaced"))?;
     }
 
@@ -81,8 +82,8 @@ pub(super) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
     Ok(warnings.iter().fold(text, Text::warning).with_json(data))
 }
 
-/// Renews a cluster certificate that the home directory's CA has issued. If the customer's CA certifies the
-/// cluster, the command prints a certificate signing request instead.
+/// Renews a cluster certificate that the home directory's CA has issued. If the customer's CA has issued the
+/// certificate, the command prints a certificate signing request instead.
 pub(super) fn renew(selector: &ClusterSelector, renewal: Renewal) -> Result<Output, CliError> {
     let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;
     let request = ControlRequest::RenewCertificate { cluster: cluster.clone(), renewal };
@@ -100,16 +101,17 @@ pub(super) fn renew(selector: &ClusterSelector, renewal: Renewal) -> Result<Outp
 
     let pem = certificates.cluster.ok_or(ControlError::UnexpectedResponse)?;
     let expiry = Certificate::from_pem(&pem)?.not_after();
-    let anchor =
+    let anchor_path =
         anchor_file(&home, &cluster).map_err(|error| error.after_success("the certificate was renewed"))?;
 
     let summary = format!("Renewed the certificate of cluster {cluster} until {}.", format_time(expiry));
     let mut text =
-        paragraph(summary).fields(anchor.iter().map(|path| ("clients trust", path.to_string_lossy())));
+        paragraph(summary).fields(anchor_path.iter().map(|path| ("clients trust", path.to_string_lossy())));
     if renewal.new_key {
         text = backup::back_up_new_key(text, &home, &cluster);
     }
-    Ok(text.with_json(json!({"cluster": cluster, "renewed": true, "expires": expiry, "hsm_ca_cert": anchor})))
+    let data = json!({"cluster": cluster, "renewed": true, "expires": expiry, "hsm_ca_cert": anchor_path});
+    Ok(text.with_json(data))
 }
 
 fn query_certificates(home: &Home, cluster: &str) -> Result<ClusterCertificates, CliError> {
@@ -136,7 +138,9 @@ fn pem_files(certificates: &ClusterCertificates) -> Vec<PemFile<'_>> {
 
     candidates
         .into_iter()
-        .filter_map(|(member, file_name, pem)| Some(PemFile { member, file_name, pem: pem.as_deref()? }))
+        .filter_map(|(json_member, file_name, pem)| {
+            Some(PemFile { json_member, file_name, pem: pem.as_deref()? })
+        })
         .collect()
 }
 

@@ -59,6 +59,7 @@ fn activate(
     Ok(text.with_json("Cluster activation successful".into()))
 }
 
+/// Replaces the masking key, which encrypts the cluster's key material in its store.
 fn rotate_masking_key(selector: &ClusterSelector) -> Result<Output, CliError> {
     let (home, cluster) = node::select(&selector.home, selector.cluster.as_deref())?;
     let ClusterStatus { name, objects, .. } = call(&home, ControlRequest::RotateMaskingKey { cluster })
@@ -70,10 +71,11 @@ fn rotate_masking_key(selector: &ClusterSelector) -> Result<Output, CliError> {
     Ok(text.with_json(json!({"cluster": name, "objects": objects})))
 }
 
-/// Deletes a cluster, of which the daemon first creates a final backup.
+/// Deletes a cluster. The daemon first creates a final backup. `is_confirmed` is the value of `--yes`.
 ///
-/// The cluster's table stays in `client.toml`, because slots are numbered by the positions of the tables. Its
-/// saved passwords and its twin also stay, in case the cluster is restored.
+/// The cluster's table isn't removed from `client.toml`, because slots are numbered by the positions of the
+/// tables. The saved passwords and the twin file, which describes a device that the cluster imitates, are
+/// kept in case the cluster is restored.
 fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliError> {
     let status: Status = call(home, ControlRequest::Status)?;
     if status.unserved.iter().any(|cluster| cluster.name == name) {
@@ -109,8 +111,8 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
     Ok(text.with_json(json!({"cluster": name, "backup": id, "restore": restore, "warnings": warnings})))
 }
 
-/// Deletes a cluster that the daemon can't serve. No backup is possible, so the daemon quarantines the
-/// cluster's files instead.
+/// Deletes a cluster that the daemon can't serve. No backup is possible, so the daemon moves the cluster's
+/// files to a quarantine directory instead.
 fn delete_unavailable(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliError> {
     confirm_deletion(name, "without a last backup, since it can't be served", is_confirmed)?;
 
@@ -134,8 +136,8 @@ fn confirm_deletion(name: &str, details: &str, is_confirmed: bool) -> Result<(),
     Err(CliError::new(ErrorCode::Input, message))
 }
 
-/// Returns whether `client.toml` has several clusters, and `name` is the first, which commands use by
-/// default.
+/// Returns whether `client.toml` has several clusters, and `name` is the first of them. Commands use the
+/// first cluster by default.
 fn is_first_of_several(home: &Home, name: &str) -> bool {
     let Ok(config) = Config::from_file(&home.client_config()) else { return false };
     config.clusters.len() > 1 && config.clusters[0].name == name
@@ -145,7 +147,8 @@ fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Out
     let session = sessions.connect(selector)?;
     let views = node_views::query_all_nodes(&session, &Request::Info, Response::into_cluster)?;
 
-    // Containers use this command as their health check, which must not pass until `up` has loaded the seed.
+    // Containers use this command as their health check. So it waits for a running `strongroom up`, which may
+    // still be loading the keys of its seed file.
     secrets::wait_for_up(session.home())?;
 
     let hsms: Vec<Value> =
@@ -175,16 +178,17 @@ fn hsm_row(hsm: &Value) -> Row {
 
 /// Describes a node in the format of cloudhsm-cli's `hsm-info`.
 ///
-/// `fips-state` only imitates CloudHSM. The vendor and the model show that the node is software, which has no
-/// FIPS 140 validation in any mode.
+/// The value of `fips-state` only imitates CloudHSM: a node has no FIPS 140 validation in any mode. To make
+/// that clear, the vendor and the model state that the node is software.
 fn hsm_json(node: NodeId, info: &ClusterInfo) -> Value {
     let settings = info.profile_settings();
     let is_fips = settings.is_fips() && settings.has(Quirk::VendorCli);
+    let (_token_serial, hsm_serial) = strongroom_model::split_serial(&info.serial);
 
     json!({
         "vendor": "Strongroom",
         "model": "software HSM",
-        "serial-number": format!("{}-{}", strongroom_model::split_serial(&info.serial).1, node.0),
+        "serial-number": format!("{hsm_serial}-{}", node.0),
         "hardware-version-major": "0",
         "hardware-version-minor": "0",
         "firmware-version-major": env!("CARGO_PKG_VERSION_MAJOR"),

@@ -23,7 +23,8 @@ pub(super) fn format_record(record: &Record) -> String {
     text
 }
 
-/// Returns the fields of a record in CloudHSM's order. A field that the record doesn't have is `None`.
+/// Returns the names and values of a record's fields, in CloudHSM's order. The value is `None` if the record
+/// doesn't have the field.
 fn fields(record: &Record) -> [(&'static str, Option<String>); 14] {
     [
         ("Version No", Some(record.version.clone())),

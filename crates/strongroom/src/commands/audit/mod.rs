@@ -103,8 +103,8 @@ fn clusters_with_logs(home: &Home) -> Result<Vec<String>, CliError> {
     Ok(clusters)
 }
 
-/// Returns the cluster to use without `--cluster`: the first cluster in `client.toml`, or else the only
-/// cluster that has logs.
+/// Returns the cluster to use without `--cluster`: the first cluster in `client.toml`. If that file is
+/// unusable or has no clusters, the result is the only cluster that has logs.
 fn default_cluster(home: &Home) -> Result<String, CliError> {
     if let Ok(config) = Config::from_file(&home.client_config())
         && let Some(cluster) = config.clusters.into_iter().next()
@@ -123,7 +123,8 @@ fn default_cluster(home: &Home) -> Result<String, CliError> {
 
 /// Exports the logs to a file for each node in `directory`, or to standard output if there is no directory.
 fn export(location: &LogLocation, directory: Option<&Path>) -> Result<Output, CliError> {
-    // As a side effect of this query, the daemon updates each log's head, which an export must include.
+    // The response isn't needed. The query makes a running daemon update each log's `head` file, which
+    // identifies the log's last record and is part of the export.
     verify::query_heads(&location.home)?;
     let streams = audit::streams(&location.home, &location.cluster, location.node)?;
 

@@ -39,8 +39,8 @@ const NARROW_COLUMNS: [Column; 7] = [
     Optional("seq"),
 ];
 
-/// Prints the records from the sequence number `from` on, as they are read. With `follow`, the function keeps
-/// waiting for new records.
+/// Prints the records whose sequence number is at least `from`, as they are read. With `follow`, the function
+/// keeps waiting for new records.
 pub(super) fn print_records(
     location: &LogLocation,
     from: u64,
@@ -70,7 +70,7 @@ pub(super) fn print_records(
     }
 }
 
-/// Returns a table of the records from the sequence number `from` on, with the newest record last.
+/// Returns a table of the records whose sequence number is at least `from`, with the newest record last.
 pub(super) fn table(location: &LogLocation, from: u64) -> Result<Output, CliError> {
     let text = Text::new();
     let is_narrow = text.width().is_some_and(|width| width < MIN_WIDE_TABLE_WIDTH);
@@ -121,6 +121,13 @@ impl Renderer {
     }
 }
 
+/// A password reset by the daemon's owner. Resets are ordered by time.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct PasswordReset {
+    time_usecs: u64,
+    user: String,
+}
+
 /// Merges the logs of several nodes into one table, and collects the warnings to print below the table.
 #[derive(Default)]
 struct RecordTable {
@@ -128,13 +135,13 @@ struct RecordTable {
     /// The rows, each with the time in microseconds by which it's sorted.
     rows: Vec<(u64, Row)>,
     /// The number of lines that aren't records.
-    corrupt_lines: usize,
-    /// The time in microseconds and the user of the latest password reset by the daemon's owner.
-    last_reset: Option<(u64, String)>,
+    corrupt_line_count: usize,
+    /// The latest password reset. It gets a warning, so that readers of a long table don't overlook it.
+    last_reset: Option<PasswordReset>,
 }
 
 impl RecordTable {
-    /// Adds the records of a node's log, from the sequence number `from` on.
+    /// Adds the records of a node's log whose sequence number is at least `from`.
     fn add_log(&mut self, node: NodeId, mut tail: Tail, from: u64) -> Result<(), CliError> {
         // The sort key never decreases, so a node's records keep their order even if the clock was set back.
         let mut sort_time = 0;
@@ -142,7 +149,7 @@ impl RecordTable {
         while let Some(lines) = next_lines(&mut tail)? {
             for line in &lines {
                 let Some(record) = audit::parse_unverified(&String::from_utf8_lossy(line)) else {
-                    self.corrupt_lines += 1;
+                    self.corrupt_line_count += 1;
                     continue;
                 };
                 if record.sequence >= from {
@@ -156,8 +163,8 @@ impl RecordTable {
 
     fn add_record(&mut self, node: NodeId, record: &Record, sort_time: u64) {
         if record.is_password_reset() {
-            let reset = Some((record.time_usecs, subjects(record).join(" ")));
-            self.last_reset = self.last_reset.take().max(reset);
+            let reset = PasswordReset { time_usecs: record.time_usecs, user: subjects(record).join(" ") };
+            self.last_reset = self.last_reset.take().max(Some(reset));
         }
 
         let row = if self.is_narrow { narrow_row(node, record) } else { wide_row(node, record) };
@@ -170,15 +177,15 @@ impl RecordTable {
         let columns = if self.is_narrow { NARROW_COLUMNS } else { WIDE_COLUMNS };
         let mut text = text.table_or(&columns, rows, "There are no such records.");
 
-        if let Some((usecs, user)) = self.last_reset {
+        if let Some(PasswordReset { time_usecs, user }) = self.last_reset {
             text = text.warning(format!(
                 "The last password reset by the daemon's owner was for {}, at {}.",
                 visible(&user),
-                format_usecs(usecs)
+                format_usecs(time_usecs)
             ));
         }
-        if self.corrupt_lines > 0 {
-            let lines = pluralize(self.corrupt_lines, "line");
+        if self.corrupt_line_count > 0 {
+            let lines = pluralize(self.corrupt_line_count, "line");
             text = text.warning(format!("Left out {lines} without a record: run `strongroom audit verify`."));
         }
         text
@@ -245,7 +252,8 @@ fn narrow_row(node: NodeId, record: &Record) -> Row {
     if notes.is_empty() { row } else { row.with_note(Some(notes.join("; "))) }
 }
 
-/// Returns the name of the user and the handles of the keys that a record is about.
+/// Returns the name of the user and the handles of the keys that a record is about. The handle 0 means "no
+/// key", and is omitted.
 fn subjects(record: &Record) -> Vec<String> {
     let handles = [record.secret_key_handle, record.public_key_handle].into_iter().flatten();
     let keys = handles.filter(|handle| *handle != 0).map(|handle| format!("{handle:#x}"));

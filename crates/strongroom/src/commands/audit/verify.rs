@@ -1,5 +1,8 @@
 //! `strongroom audit verify`, which checks that no audit record has been removed or changed.
 //!
+//! Each node has a log, which identifies the node by an HSM name of the form `SERIAL-NODE`. A log's *head*
+//! identifies its last record. An *export* is a copy of logs that `strongroom audit export` has written.
+//!
 //! The files alone don't reveal that a log has been replaced with an older copy of itself. Therefore logs are
 //! also compared with [`Anchor`]s: records that must exist according to the daemon or to an earlier export.
 
@@ -53,7 +56,7 @@ enum LogError {
 /// Verifies the logs of the selected cluster, or of all clusters in the home directory.
 ///
 /// The logs must include the last records that the daemon reports, if it's running, and the last records of
-/// the export `since`, if there is one.
+/// the export at `since`, if one is given. `from` is the sequence number at which the verification starts.
 pub(super) fn verify_logs(
     selection: &AuditLogs,
     from: u64,
@@ -61,11 +64,11 @@ pub(super) fn verify_logs(
 ) -> Result<Output, CliError> {
     let home = enter_home(&selection.home)?;
     let key = chain_key(&home)?;
-    let mut unmatched = match since {
+    let mut unmatched_anchors = match since {
         Some(export) => read_export_anchors(&key, export, from)?,
         None => ExportAnchors::new(),
     };
-    let exported_count = unmatched.len();
+    let exported_log_count = unmatched_anchors.len();
 
     // The daemon is queried before the files are read, so that the files contain every record it reports.
     let daemon_heads = query_heads(&home)?;
@@ -78,7 +81,7 @@ pub(super) fn verify_logs(
     let mut logs = Vec::new();
     let mut problems = Vec::new();
     for location in &locations {
-        match verify_cluster(&key, location, from, heads, &mut unmatched) {
+        match verify_cluster(&key, location, from, heads, &mut unmatched_anchors) {
             Ok(reports) => {
                 problems.extend(describe_problems(&format!("cluster {}", location.cluster), &reports));
                 for report in reports {
@@ -89,8 +92,9 @@ pub(super) fn verify_logs(
         }
     }
 
-    let has_any_match = unmatched.len() < exported_count;
-    for hsm in unmatched.keys() {
+    // The anchors that remain belong to exported logs that weren't found in the home directory.
+    let has_any_match = unmatched_anchors.len() < exported_log_count;
+    for hsm in unmatched_anchors.keys() {
         if is_log_expected(hsm, selection, &logs, has_any_match) {
             problems.push(format!("the export has records of HSM {hsm}, whose log is missing or replaced"));
         }
@@ -103,11 +107,12 @@ pub(super) fn verify_logs(
 pub(super) fn verify_export(home: &Home, export: &Path, from: u64) -> Result<Output, CliError> {
     let reports = export_reports(&chain_key(home)?, export, from)?;
     let logs: Vec<_> = reports.into_iter().map(|report| VerifiedLog { cluster: None, report }).collect();
-    summarize(&logs, &[], false)
+    let checked_with_daemon = false;
+    summarize(&logs, &[], checked_with_daemon)
 }
 
-/// Queries the daemon for the last record of each log. The daemon also stores that record's position in the
-/// log's head. Returns `None` if no daemon is running.
+/// Queries the daemon for the last record of each log. As a side effect, the daemon updates each log's `head`
+/// file. Returns `None` if no daemon is running.
 pub(super) fn query_heads(home: &Home) -> Result<Option<Vec<AuditHead>>, CliError> {
     match call(home, ControlRequest::AuditHeads) {
         Ok(heads) => Ok(Some(heads)),
@@ -213,11 +218,12 @@ fn head_anchor(head: &AuditHead) -> Option<Anchor> {
     Some(Anchor { sequence, hash })
 }
 
-/// Returns whether the verified logs should have included the log of `hsm`, which an export has.
+/// Returns whether it's a problem that `hsm` has a log in the export, but none among the verified `logs`.
 ///
-/// An export can have logs of other nodes and clusters than the selected ones, and their absence isn't a
-/// problem. But if no log of the export was found at all (`has_any_match` is false), the selected cluster's
-/// logs may have been replaced, so the logs of every cluster are expected.
+/// An export can include nodes and clusters that `selection` excludes, and their logs aren't expected. An
+/// export doesn't name its clusters, so the selected cluster is recognized by the serial number in its HSM
+/// names. If none of the exported logs was found (`has_any_match` is false), that cluster's logs may have
+/// been replaced with those of another serial number. In that case, the logs of every cluster are expected.
 fn is_log_expected(hsm: &str, selection: &AuditLogs, logs: &[VerifiedLog], has_any_match: bool) -> bool {
     let (serial, node) = hsm.rsplit_once('-').unwrap_or((hsm, ""));
     if selection.node.is_some_and(|selected| node != selected.to_string()) {
@@ -242,6 +248,7 @@ fn describe_problems(source: &str, reports: &[Report]) -> Option<String> {
         return None;
     }
 
+    // A report lists only its first problems, and counts the rest in `more`.
     let total = problems.len() as u64 + reports.iter().map(|report| report.more).sum::<u64>();
     let omitted = total.saturating_sub(MAX_REPORTED_PROBLEMS as u64);
     problems.truncate(MAX_REPORTED_PROBLEMS);
@@ -252,6 +259,7 @@ fn describe_problems(source: &str, reports: &[Report]) -> Option<String> {
 
 fn describe_problem(hsm: &str, problem: &Finding) -> String {
     let prefix = if hsm.is_empty() { String::new() } else { format!("HSM {hsm}, ") };
+    // Line 0 means that the problem isn't in a particular line.
     let line = if problem.line == 0 { String::new() } else { format!(" line {}", problem.line) };
     format!("{prefix}{}{line}: {}", problem.file, problem.what)
 }

@@ -1,5 +1,9 @@
 //! `strongroom backup`, which creates, lists, verifies, copies, deletes and restores backups.
 //!
+//! A backup covers either one cluster or the whole *installation*, which is everything in a home directory.
+//! An installation consists of *parts* that can be restored independently: each cluster, the records of each
+//! AWS API, and the configuration files. The file that holds a backup is its *archive*.
+//!
 //! The daemon does most of the work. `transfer.rs` moves archives between the user's files and the daemon.
 
 mod restore;
@@ -43,7 +47,9 @@ pub(crate) fn run(command: &BackupCommand, printer: Printer) -> Result<Output, C
         BackupCommand::Copy { backup, to: None } => copy(&enter_home(&backup.home)?, &backup.id),
         BackupCommand::Delete(backup) => delete(&enter_home(&backup.home)?, &backup.id),
         BackupCommand::Undelete(backup) => undelete(&enter_home(&backup.home)?, &backup.id),
-        BackupCommand::Keep { backup, no_longer } => keep(&enter_home(&backup.home)?, &backup.id, !no_longer),
+        BackupCommand::Keep { backup, no_longer } => {
+            set_kept_forever(&enter_home(&backup.home)?, &backup.id, !no_longer)
+        }
         BackupCommand::Restore(options) => restore::run(options),
     }
 }
@@ -65,8 +71,8 @@ pub(super) fn back_up_new_key(text: Text, home: &Home, cluster: &str) -> Text {
     }
 }
 
-/// Has the daemon compare the parts of the installation, and returns a warning for each inconsistency. The
-/// warnings have no final period.
+/// Has the daemon check that the parts of the installation are consistent with each other, and returns a
+/// warning for each inconsistency. The warnings have no final period.
 pub(super) fn consistency_warnings(home: &Home) -> Vec<String> {
     let problems: Vec<Problem> = match call(home, ControlRequest::Backup(BackupRequest::CheckConsistency)) {
         Ok(problems) => problems,
@@ -102,14 +108,15 @@ fn create(
 
     let output = text.with_json(data);
     if is_missing_essential_part(&backup) {
+        // `Output::Exit` carries no output, so the description is printed here.
         printer.print(Ok(output));
         return Ok(Output::Exit(INCOMPLETE_EXIT_CODE));
     }
     Ok(output)
 }
 
-/// Returns whether a backup is missing anything besides configuration files and saved passwords. No key
-/// depends on those files, and the user may have deleted them on purpose.
+/// Returns whether a backup is missing an essential part. Configuration files and saved passwords aren't
+/// essential, because no key depends on them, and the user may have deleted them on purpose.
 fn is_missing_essential_part(backup: &BackupInfo) -> bool {
     let optional_files = ListedFile::OF_USERS.map(ListedFile::name);
     backup.parts.missing.iter().any(|part| !optional_files.contains(&part.as_str()))
@@ -132,7 +139,7 @@ fn verify(home: &Home, selection: &BackupSelector) -> Result<Output, CliError> {
         verify_without_daemon(home, selection, input.keys.as_ref())?
     } else {
         let _lock = secrets::lock(home)?;
-        let (source, _staged) = input.stage(home)?;
+        let (source, _staged_archive) = input.stage(home)?;
         let request = ControlRequest::Backup(BackupRequest::Verify { source, keys: input.keys });
         call(home, request).map_err(map_rejection(ErrorCode::Backup))?
     };
@@ -147,13 +154,14 @@ fn verify_without_daemon(
 ) -> Result<VerifiedBackup, CliError> {
     let keys = key_ring(home, keys)?;
 
-    // A backup that isn't a local file may be in a bucket or on another machine, which only the daemon
-    // reaches.
+    // Without a local archive, the backup may still be in an S3 bucket or on another machine. Only the daemon
+    // can fetch it from there, so the error reports that the daemon isn't running.
     let path = local_archive(home, selection).ok_or_else(|| not_running(home))?;
     as_caller(&path, || verify_file(&path, &keys)).map_err(backup_error)
 }
 
-/// Returns the path of the selected archive: the value of `--file`, or a file in the home directory.
+/// Returns the path of the selected archive: the value of `--file`, or the file of `--id` in the home
+/// directory. Returns `None` if the home directory has no archive with that ID.
 fn local_archive(home: &Home, selection: &BackupSelector) -> Option<PathBuf> {
     if let Some(file) = &selection.file {
         return Some(file.clone());
@@ -176,6 +184,7 @@ fn copy(home: &Home, id: &str) -> Result<Output, CliError> {
     Ok(paragraph(format!("Copied {id} to {}.", copy.id)).with_json(text::backup_json(&copy)))
 }
 
+/// Schedules a backup for deletion. Until the scheduled time, [`undelete`] can cancel the deletion.
 fn delete(home: &Home, id: &str) -> Result<Output, CliError> {
     let backup = send(home, BackupRequest::Delete { id: id.to_owned() })?;
     Ok(text::describe_deleted(&backup).with_json(text::backup_json(&backup)))
@@ -186,7 +195,8 @@ fn undelete(home: &Home, id: &str) -> Result<Output, CliError> {
     Ok(paragraph(format!("Undeleted {id}.")).with_json(text::backup_json(&backup)))
 }
 
-fn keep(home: &Home, id: &str, forever: bool) -> Result<Output, CliError> {
+/// Exempts a backup from the retention policy, or removes the exemption if `forever` is false.
+fn set_kept_forever(home: &Home, id: &str, forever: bool) -> Result<Output, CliError> {
     let backup = send(home, BackupRequest::Keep { id: id.to_owned(), forever })?;
     let effect = if forever { "never expires" } else { "expires as other backups do" };
     Ok(paragraph(format!("From now on, {id} {effect}.")).with_json(text::backup_json(&backup)))

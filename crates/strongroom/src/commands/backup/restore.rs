@@ -1,4 +1,5 @@
-//! `strongroom backup restore`.
+//! `strongroom backup restore`, which restores a single cluster with `--name`, and otherwise the
+//! installation (everything in a home directory) or some of its [`Part`]s.
 //!
 //! The daemon plans and performs the restore. The command starts the daemon if necessary, writes
 //! `client.toml` and `secrets.json`, and restarts the daemon if its configuration has changed.
@@ -65,11 +66,11 @@ struct Restorer<'a> {
 enum Restart {
     /// The running daemon already matches the restored configuration.
     Unnecessary,
-    /// The command must not restart the daemon, because the daemon isn't the packaged service, or because
-    /// applications may be using its clusters. The user gets `advice` instead.
+    /// The user has to restart the daemon, and is shown `advice`. The command doesn't restart a daemon that
+    /// isn't the packaged service, or whose clusters applications may be using.
     Manual { advice: String },
-    /// The command restarts the daemon, with the AWS APIs at the address `aws`.
-    Automatic { aws: Option<SocketAddr> },
+    /// The command restarts the daemon, with the AWS APIs at `aws_address`.
+    Automatic { aws_address: Option<SocketAddr> },
 }
 
 impl Restorer<'_> {
@@ -84,6 +85,8 @@ impl Restorer<'_> {
         let mut restored = self.start_daemon_and_send()?;
         restore_client_files(home, &restored)?;
 
+        // The daemon's configuration isn't restored together with a single cluster, so that case needs no
+        // restart.
         let status = match self.options.name {
             Some(_) => daemon::running_status(home)?,
             None => self.restart_if_needed(&mut restored)?,
@@ -153,7 +156,7 @@ impl Restorer<'_> {
     }
 
     fn send(&mut self) -> Result<Restored, CliError> {
-        let (source, _staged) = self.input.stage(self.home)?;
+        let (source, _staged_archive) = self.input.stage(self.home)?;
         let request = build_request(self.options, source, self.input.keys.clone());
         let response = call(self.home, ControlRequest::Backup(BackupRequest::Restore(request)));
 
@@ -176,30 +179,35 @@ impl Restorer<'_> {
                 restored.warnings.push(advice);
                 Ok(status)
             }
-            Restart::Automatic { aws } => restart_daemon(self.home, aws, &mut restored.warnings),
+            Restart::Automatic { aws_address } => {
+                restart_daemon(self.home, aws_address, &mut restored.warnings)
+            }
         }
     }
 
     fn required_restart(&self, restored: &Restored, status: &Status) -> Restart {
-        let aws = status.aws.or(restored.aws);
-        if !restored.needs_restart && aws == status.aws {
+        // If the daemon already serves the AWS APIs, it keeps its address instead of adopting the backup's.
+        let aws_address = status.aws.or(restored.aws);
+        if !restored.needs_restart && aws_address == status.aws {
             return Restart::Unnecessary;
         }
 
+        // The restore keeps the clusters that work, and applications may be connected to those clusters.
         let may_be_in_use = restored.plan.kept.iter().any(|part| matches!(part, Part::Cluster(_)));
         if self.was_running && (may_be_in_use || !Service::is_installed_for(self.home)) {
-            let option = aws.map(|address| format!(" with --aws {address}")).unwrap_or_default();
+            let option = aws_address.map(|address| format!(" with --aws {address}")).unwrap_or_default();
             let advice = format!("Restart the daemon{option}, so that it serves everything as before");
             return Restart::Manual { advice };
         }
-        Restart::Automatic { aws }
+        Restart::Automatic { aws_address }
     }
 
     /// Gives a restored cluster a slot in `client.toml`, and returns the slot's ID. A cluster gets no slot
     /// with `--no-slot`, or if it holds the keys of KMS or Private CA.
     fn configure_slot(&self, cluster: &ClusterStatus) -> Result<Option<u64>, CliError> {
         if self.options.no_slot {
-            client_toml::set_hidden(self.home, &cluster.name, true)?;
+            let is_hidden = true;
+            client_toml::set_hidden(self.home, &cluster.name, is_hidden)?;
             return Ok(None);
         }
         if is_service_cluster(&cluster.name) {
@@ -226,6 +234,7 @@ fn build_request(options: &Restore, source: BackupSource, keys: Option<KeyCopies
     RestoreRequest { source, keys, selection, replace, all_settings, is_dry_run: dry_run }
 }
 
+/// Returns whether a directory has no entries. A directory that can't be read counts as missing.
 fn is_missing_or_empty(directory: &Path) -> bool {
     directory.read_dir().map_or(true, |mut entries| entries.next().is_none())
 }
@@ -255,18 +264,18 @@ fn restore_client_files(home: &Home, restored: &Restored) -> Result<(), CliError
     Ok(())
 }
 
-/// Restarts the daemon with the AWS APIs at the address `aws`.
+/// Restarts the daemon with the AWS APIs at `aws_address`.
 ///
-/// The address may belong to the machine on which the backup was created. So if the start fails, the function
-/// adds a warning and tries again without the address.
+/// The address may exist only on the machine on which the backup was created. So if the start fails, the
+/// function adds a warning and tries again without the address.
 fn restart_daemon(
     home: &Home,
-    aws: Option<SocketAddr>,
+    aws_address: Option<SocketAddr>,
     warnings: &mut Vec<String>,
 ) -> Result<Status, CliError> {
     daemon::stop_with_service(home)?;
 
-    let options = StartOptions { aws: aws.map(Some), ..StartOptions::default() };
+    let options = StartOptions { aws: aws_address.map(Some), ..StartOptions::default() };
     let error = match daemon::start_and_run(home, options, Ok) {
         Ok(status) => return Ok(status),
         Err(error) => error,
@@ -304,7 +313,7 @@ fn check_clusters_available(plan: &PlanSummary, status: &Status) -> Result<(), C
     Ok(())
 }
 
-/// Returns the error for a `--name` that belongs to a working cluster.
+/// Returns the error for a `--name` that a working cluster already has.
 fn cluster_exists_error(name: &str, status: Option<&Status>) -> CliError {
     let existing = status.and_then(|status| status.clusters.iter().find(|cluster| cluster.name == name));
 

@@ -1,4 +1,7 @@
 //! The output of `strongroom backup restore`, as text and as JSON.
+//!
+//! A restore handles each [`Part`] of an installation separately, such as a cluster or the records of an AWS
+//! API. Its *plan* lists the parts that it restores, and those that it leaves unchanged.
 
 use std::path::Path;
 
@@ -13,7 +16,7 @@ use crate::output::{Output, Text, format_time, paragraph};
 
 /// Describes what a restore would do. Fails if the restore would do nothing.
 pub(super) fn describe_dry_run(home: &Home, planned: &Restored) -> Result<Output, CliError> {
-    check_not_empty(planned)?;
+    check_restores_anything(planned)?;
 
     let message = format!(
         "This would restore the state of {} UTC. Nothing was changed{}",
@@ -42,7 +45,7 @@ pub(super) fn describe_installation(
     restored: &Restored,
     status: &Status,
 ) -> Result<Output, CliError> {
-    check_not_empty(restored)?;
+    check_restores_anything(restored)?;
 
     let message = format!(
         "Restored the state of {} UTC. In the restored parts, later changes are undone, also revocations \
@@ -100,7 +103,7 @@ pub(super) fn describe_cluster(
 }
 
 /// Fails if the restore changes nothing, with a message that explains the alternatives.
-fn check_not_empty(restored: &Restored) -> Result<(), CliError> {
+fn check_restores_anything(restored: &Restored) -> Result<(), CliError> {
     let Restored { plan, files, warnings, .. } = restored;
     if !plan.restored.is_empty() || !files.is_empty() {
         return Ok(());
@@ -115,8 +118,8 @@ fn check_not_empty(restored: &Restored) -> Result<(), CliError> {
     Err(CliError::new(ErrorCode::ClusterExists, format!("{message}{details}")))
 }
 
-/// Returns advice to append to a message if the home directory's root keys differ from the backup's, and
-/// otherwise the empty string.
+/// Returns advice if the home directory's root keys differ from the backup's, and otherwise the empty string.
+/// The advice starts with a period, because callers append it to a message that has no final period.
 fn root_keys_advice(home: &Home, restored: &Restored) -> String {
     if !restored.has_other_keys {
         return String::new();

@@ -1,4 +1,7 @@
 //! Describes backups as text and as JSON, for all subcommands of `backup` except `restore`.
+//!
+//! A backup covers either one cluster or an *installation*, which is everything in a home directory. Its
+//! *parts* are the clusters, the records of each AWS API, and the configuration files.
 
 use serde_json::{Map, Value, json};
 use strongroom_daemon_control::{BackupInfo, BackupState, VerifiedBackup};
@@ -31,13 +34,15 @@ fn row(backup: &BackupInfo) -> Row {
     let state = match backup.delete_at {
         Some(_) => "deleted",
         None if backup.state == BackupState::Damaged => "damaged",
+        // A backup with a `source` is a copy, and copies don't expire.
         None if backup.never_expires || backup.source.is_some() => "kept",
         None => "ready",
     };
 
     // The counts cover only a backup's first cluster, so they are omitted if the backup has more clusters.
+    let has_more_clusters = !backup.parts.clusters.is_empty();
     let [objects, users] = [backup.objects, backup.users]
-        .map(|count| if backup.parts.clusters.is_empty() { count.to_string() } else { "-".to_owned() });
+        .map(|count| if has_more_clusters { "-".to_owned() } else { count.to_string() });
 
     let created = format_time(backup.created);
     let note = backup.delete_at.map(|time| format!("can be undeleted until {}", format_time(time)));
@@ -57,7 +62,7 @@ pub(super) fn describe_created(backup: &BackupInfo) -> Text {
     };
     fields.push(("AWS APIs", backup.parts.apis.join(", ")));
 
-    let text = warn_of_missing_parts(paragraph(summary).wrapped_fields(fields), &backup.parts.missing);
+    let text = add_missing_part_warnings(paragraph(summary).wrapped_fields(fields), &backup.parts.missing);
     let referenced_files = backup.parts.referenced_files.join(", ");
     if referenced_files.is_empty() {
         return text;
@@ -85,10 +90,10 @@ pub(super) fn describe_verified(backup: &VerifiedBackup) -> Text {
     fields.push(("files", backup.files.join(", ")));
 
     let text = paragraph(format!("Verified {}: it's intact.", backup.id)).wrapped_fields(fields);
-    warn_of_missing_parts(text, &backup.missing)
+    add_missing_part_warnings(text, &backup.missing)
 }
 
-/// Reports that a backup was deleted, and how long the deletion can be undone.
+/// Reports that a backup was deleted, and until when the deletion can be undone.
 pub(super) fn describe_deleted(backup: &BackupInfo) -> Text {
     let id = &backup.id;
     let undo_advice = backup.delete_at.map(|time| {
@@ -97,7 +102,7 @@ pub(super) fn describe_deleted(backup: &BackupInfo) -> Text {
     paragraph(format!("Deleted {id}.{}", undo_advice.unwrap_or_default()))
 }
 
-fn warn_of_missing_parts(mut text: Text, missing: &[String]) -> Text {
+fn add_missing_part_warnings(mut text: Text, missing: &[String]) -> Text {
     for part in missing {
         text = text.warning(format!("It lacks {part}, which the daemon couldn't read."));
     }
@@ -131,7 +136,7 @@ pub(super) fn backup_json(backup: &BackupInfo) -> Value {
 pub(super) fn verified_json(backup: &VerifiedBackup) -> Value {
     let mut clusters = Vec::new();
     for (name, users, objects) in &backup.clusters {
-        // Archives of formats 1 and 2 don't store the name of their cluster.
+        // Archives in formats 1 and 2 don't store their cluster's name, so the JSON has null instead.
         let name = if name.is_empty() { None } else { Some(name) };
         clusters.push(json!({ "name": name, "users": users, "objects": objects }));
     }

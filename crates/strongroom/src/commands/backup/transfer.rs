@@ -23,10 +23,14 @@ use crate::system::privileges::as_caller;
 /// The disk space that must remain free after an archive has been copied into the home directory.
 const MIN_FREE_BYTES: u64 = 1024 * 1024;
 
-/// The backup and the root keys that the command line names, opened with the caller's privileges.
+/// The backup and the root keys that the command line names. The files are opened with the privileges of the
+/// user who ran the command, rather than those of the home directory's owner.
 pub(super) struct BackupInput {
+    /// The value of `--id`.
     id: Option<String>,
+    /// The path of `--file`, and the open archive.
     file: Option<(PathBuf, File)>,
+    /// The root keys from the directory of `--keys`.
     pub(super) keys: Option<KeyCopies>,
 }
 
@@ -70,7 +74,7 @@ impl StagedArchive {
     fn new(home: &Home) -> Result<Self, CliError> {
         let path = home.path().join("image.new");
 
-        // A command that was killed may have left its file behind.
+        // Remove any file that a killed command has left behind.
         match fs::remove_file(&path) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(file_error(&path, "deleted", &error)),
             _ => Ok(Self { path }),
@@ -78,7 +82,8 @@ impl StagedArchive {
     }
 
     fn copy_from(&self, home: &Home, source: &mut File) -> io::Result<()> {
-        // Running clusters store their state on the same disk, so the copy must not fill it.
+        // Running clusters store their state on the same disk, so a copy that would fill the disk is
+        // rejected.
         let len = source.metadata()?.len();
         if space(home.path())?.free < len.saturating_add(MIN_FREE_BYTES) {
             return Err(ErrorKind::StorageFull.into());
@@ -142,7 +147,8 @@ fn open_archive(path: &Path) -> Result<File, CliError> {
     Ok(file)
 }
 
-/// Opens a file only if it's a regular file, because opening a named pipe blocks until the pipe has a writer.
+/// Opens a regular file. Anything else is rejected, because opening a named pipe would block until the pipe
+/// has a writer.
 fn open_regular_file(path: &Path) -> io::Result<File> {
     if !fs::metadata(path)?.is_file() {
         return Err(io::Error::other("it isn't a file"));

@@ -15,6 +15,10 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, paragraph};
 use crate::system::libraries::{self, KSP_LIBRARY};
 
+/// The options of `regsvr32` for registering and for unregistering a DLL.
+const REGISTER: &[&str] = &[];
+const UNREGISTER: &[&str] = &["/u"];
+
 /// Runs a subcommand of `ksp`. Fails on systems other than Windows.
 pub(crate) fn run(command: &KspCommand) -> Result<Output, CliError> {
     let directory = key_storage_directory().ok_or_else(|| {
@@ -37,14 +41,14 @@ fn register(source: &Path, library: &Path) -> Result<&'static str, CliError> {
     // Windows rejects a provider whose name is already registered, so an upgrade unregisters the old version
     // first. The exit status is ignored here, because a failure also makes the registration below fail.
     if is_upgrade {
-        regsvr32(library, &["/u"])?;
+        run_regsvr32(library, UNREGISTER)?;
     }
-    if regsvr32(library, &[])? {
+    if run_regsvr32(library, REGISTER)? {
         return Ok("Registered the key storage provider");
     }
 
-    // If the DLL stayed, the next attempt would count as an upgrade, and would unregister the other provider
-    // that has the same name.
+    // The registration has failed, possibly because another provider has the same name. The DLL is deleted,
+    // or else the next attempt would count as an upgrade, and would unregister that other provider.
     fs::remove_file(library).map_err(|error| change_error(library, &error))?;
     let message = "Windows refuses the key storage provider: if `certutil -csplist` lists that of AWS \
                    CloudHSM, uninstall it first";
@@ -57,9 +61,9 @@ fn unregister(library: &Path) -> Result<&'static str, CliError> {
         return Ok("The key storage provider isn't registered");
     }
 
-    // `regsvr32` also fails without administrator rights. In that case the deletion fails too, and its error
-    // explains the cause.
-    let was_registered = regsvr32(library, &["/u"])?;
+    // A failure of `regsvr32` is treated as a missing registration. It also fails without administrator
+    // rights, but then the deletion below fails too, and its error explains the cause.
+    let was_registered = run_regsvr32(library, UNREGISTER)?;
     fs::remove_file(library).map_err(|error| change_error(library, &error))?;
 
     if was_registered {
@@ -71,7 +75,7 @@ fn unregister(library: &Path) -> Result<&'static str, CliError> {
 
 /// Runs `regsvr32.exe` from the library's own directory, `System32`, and returns whether it succeeded. The
 /// option `/s` suppresses its dialog boxes.
-fn regsvr32(library: &Path, options: &[&str]) -> Result<bool, CliError> {
+fn run_regsvr32(library: &Path, options: &[&str]) -> Result<bool, CliError> {
     let program = library.with_file_name("regsvr32.exe");
     let status = Command::new(&program).arg("/s").args(options).arg(library).status().map_err(|error| {
         CliError::new(ErrorCode::Module, format!("{} can't be started: {error}", program.display()))

@@ -20,6 +20,7 @@ use crate::error::{CliError, ErrorCode};
 use crate::system::files;
 
 const JOURNAL_PATH: &str = "/opt/cloudhsm/.strongroom.json";
+const ROOT_USER_ID: u32 = 0;
 
 /// The content of a path, as the journal records it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -32,7 +33,7 @@ pub(super) enum Content {
     File(String),
 }
 
-/// The journal in memory. Other commands can't open the journal while this value exists.
+/// The journal in memory. It holds a lock, so other commands can't open the journal until it's dropped.
 #[derive(Default)]
 pub(super) struct Journal {
     /// The recorded paths. While a path is being replaced, it has entries for both its old and new content.
@@ -127,8 +128,9 @@ impl Journal {
         self.owned = unchanged.map(|(path, _)| path.clone()).collect();
 
         // Copying a library onto one of Strongroom's links with `cp` overwrites the link's target. The links
-        // to that target are unchanged, but they lead to a foreign file, so they aren't owned either.
-        while let Some(link) = self.owned.iter().find(|path| self.leads_to_changed_file(path)).cloned() {
+        // to that target are unchanged, but they now point to another vendor's file, so they are disowned
+        // too. The loop repeats, because a link can point to another link.
+        while let Some(link) = self.owned.iter().find(|path| self.points_to_changed_file(path)).cloned() {
             self.owned.remove(&link);
         }
     }
@@ -154,6 +156,7 @@ impl Journal {
         self.save()?;
 
         if let Err(error) = create() {
+            // The path didn't get the content, so the entry that was just added is withdrawn.
             if is_new {
                 self.entries.remove(&entry);
                 self.save()?;
@@ -165,7 +168,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Deletes the owned files and links that match `predicate`, and returns their paths. Directories stay.
+    /// Deletes the owned files and links that match `predicate`, and returns their paths. Directories aren't
+    /// deleted.
     pub(super) fn remove_files(
         &mut self,
         predicate: impl Fn(&Path) -> bool,
@@ -196,8 +200,8 @@ impl Journal {
             fs::remove_file(file).map_err(map_change_error(file))?;
         }
 
-        // The reverse order visits subdirectories before their parents. Removing a directory that isn't empty
-        // fails, as intended.
+        // The reverse order visits subdirectories before their parents. Errors are ignored, because
+        // `remove_dir` is meant to fail for a directory that isn't empty.
         for directory in self.owned.iter().rev() {
             let _ = fs::remove_dir(directory);
         }
@@ -214,7 +218,7 @@ impl Journal {
     }
 
     /// Returns whether `link` points to a recorded path that still exists, but is no longer owned.
-    fn leads_to_changed_file(&self, link: &Path) -> bool {
+    fn points_to_changed_file(&self, link: &Path) -> bool {
         fs::read_link(link)
             .is_ok_and(|target| target.exists() && self.has_entry(&target) && !self.owns(&target))
     }
@@ -224,9 +228,10 @@ impl Journal {
 fn read_entries() -> Result<BTreeSet<(PathBuf, Content)>, CliError> {
     let file = Path::new(JOURNAL_PATH);
 
-    // If another user could supply the journal, that user could make root delete any file.
+    // The journal is trusted only if it belongs to this user or to root, and isn't a link. If another user
+    // could supply the journal, that user could make root delete any file.
     let is_trusted = system::access(file)
-        .is_ok_and(|access| access.owner == User::current() || access.owner.id() == Some(0));
+        .is_ok_and(|access| access.owner == User::current() || access.owner.id() == Some(ROOT_USER_ID));
     if !is_trusted || file.is_symlink() {
         return Ok(BTreeSet::new());
     }
@@ -237,7 +242,8 @@ fn read_entries() -> Result<BTreeSet<(PathBuf, Content)>, CliError> {
     })
 }
 
-/// Returns the ancestors of `directory` that don't exist, starting with `directory` itself.
+/// Returns the directories that must be created for `directory` to exist, from the innermost to the
+/// outermost.
 fn missing_directories(directory: &Path) -> Vec<&Path> {
     directory.ancestors().take_while(|directory| directory.symlink_metadata().is_err()).collect()
 }

@@ -1,6 +1,6 @@
 //! The paths of AWS CloudHSM's client at which `cloudhsm on` installs Strongroom.
 //!
-//! Programs and libraries are symbolic links into [`OWN_DIRECTORY`]. If a package of AWS is installed later,
+//! Programs and libraries are symbolic links into [`OWN_DIRECTORY`]. So if an AWS package is installed later,
 //! it replaces individual links, and never overwrites a file that other paths share.
 
 use std::env::consts::ARCH;
@@ -12,16 +12,20 @@ use crate::commands::Tool;
 
 /// The directory of AWS's client.
 pub(super) const ROOT: &str = "/opt/cloudhsm";
-/// The directory with Strongroom's own files, to which the links lead.
+/// The directory with Strongroom's own files, to which the links point.
 pub(super) const OWN_DIRECTORY: &str = "/opt/cloudhsm/strongroom";
 /// The directories in which Strongroom's system packages install the command and the libraries.
 pub(super) const PACKAGE_DIRECTORIES: [&str; 2] = ["/usr/bin", "/usr/lib/strongroom"];
 
 /// The file name of AWS's PKCS#11 module. Strongroom's module reads AWS's configuration file when it's loaded
-/// under this name. Some programs resolve links first, so the copy in [`OWN_DIRECTORY`] has the name too.
+/// under this name. Some programs resolve links before they load a module, so the file in [`OWN_DIRECTORY`]
+/// has the same name.
 pub(super) const MODULE: &str = "libcloudhsm_pkcs11.so";
+/// The file name of this program.
 pub(super) const COMMAND: &str = "strongroom";
+/// The file name of the library that is both the OpenSSL engine and the OpenSSL provider.
 pub(super) const OPENSSL: &str = "libstrongroom_openssl.so";
+/// The file name of the Java provider.
 pub(super) const JAR: &str = "strongroom-jce.jar";
 /// The names of the files in [`OWN_DIRECTORY`].
 pub(super) const COPIES: [&str; 4] = [MODULE, COMMAND, OPENSSL, JAR];
@@ -35,9 +39,9 @@ pub(super) const PROGRAMS: [&str; 6] = [
     "configure-openssl-provider",
     Tool::PKCS11.name,
 ];
-/// The tools whose configuration files are created by the installation. The libraries for OpenSSL and Java
-/// get no such file, because they would read it instead of `client.toml`.
-pub(super) const TOOLS_WITH_FILE: [Tool; 2] = [Tool::CLI, Tool::PKCS11];
+/// The configure tools for which `cloudhsm on` creates a configuration file. The libraries for OpenSSL and
+/// Java get no such file, because they would read it instead of `client.toml`.
+pub(super) const TOOLS_WITH_CONFIG_FILE: [Tool; 2] = [Tool::CLI, Tool::PKCS11];
 
 const ENGINE: &str = "lib/libcloudhsm_openssl_engine.so";
 const PROVIDER: &str = "lib/libcloudhsm_openssl_provider.so";
@@ -62,7 +66,7 @@ pub(super) fn own_path(name: &str) -> PathBuf {
 
 /// Returns the links through which OpenSSL finds the engine and the provider named `cloudhsm`.
 ///
-/// The links lead to AWS's paths, not directly to Strongroom's files. So if a package of AWS is installed
+/// The links point to AWS's paths, not directly to Strongroom's files. So if an AWS package is installed
 /// later, OpenSSL switches to AWS's library at the same time as the matching configure tool is replaced.
 pub(super) fn openssl_links() -> [Link; 4] {
     let libraries = system_library_directory();
@@ -70,7 +74,8 @@ pub(super) fn openssl_links() -> [Link; 4] {
         Link { path: libraries.join("engines-3/cloudhsm.so"), target: aws_path(ENGINE) },
         Link { path: libraries.join("engines-1.1/cloudhsm.so"), target: aws_path(ENGINE) },
         Link { path: libraries.join("ossl-modules/cloudhsm.so"), target: aws_path(PROVIDER) },
-        // AWS's guide checks the provider with `-provider-path /opt/cloudhsm/lib -provider cloudhsm`.
+        // AWS's guide tests the provider with `-provider-path /opt/cloudhsm/lib -provider cloudhsm`, for
+        // which OpenSSL needs this file name.
         Link { path: aws_path("lib/cloudhsm.so"), target: aws_path(PROVIDER) },
     ]
 }

@@ -1,5 +1,6 @@
-//! Recognizes the files that Strongroom 0.5 and earlier have installed, and adds them to the [`Journal`].
-//! The old versions kept no journal, so ownership has to be inferred from link targets and file contents.
+//! Recognizes the files that Strongroom 0.5 and earlier have installed, and *adopts* them: records them in
+//! the [`Journal`] as Strongroom's own. These legacy versions kept no journal, so ownership has to be
+//! inferred from link targets and file contents. A *copy* is one of the files in [`OWN_DIRECTORY`].
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,12 +8,12 @@ use std::path::{Path, PathBuf};
 use super::journal::{Content, Journal};
 use super::layout::{
     COMMAND, COPIES, Link, MODULE, OPENSSL_LIBRARIES, OWN_DIRECTORY, PACKAGE_DIRECTORIES, PROGRAMS, ROOT,
-    TOOLS_WITH_FILE, aws_path, existing_jars, list_directory, openssl_links, own_path,
+    TOOLS_WITH_CONFIG_FILE, aws_path, existing_jars, list_directory, openssl_links, own_path,
 };
 use crate::system::files;
 
 /// Records the files of a legacy installation in the journal. Does nothing if the journal already has
-/// entries, or if no link at one of AWS's paths leads to Strongroom.
+/// entries, or if no link at one of AWS's paths points to Strongroom.
 pub(super) fn adopt_installation(journal: &mut Journal) {
     let links = existing_links();
     let copies = COPIES.map(own_path);
@@ -47,6 +48,7 @@ pub(super) fn adopt_replaced_copies(journal: &mut Journal) {
     for copy in COPIES.map(own_path) {
         if journal.has_entry(&copy) && !journal.owns(&copy) && is_strongroom_file(&copy) {
             journal.adopt(&copy);
+            // The links to the copy lost their ownership together with the copy, and now regain it.
             journal.refresh_ownership();
         }
     }
@@ -54,7 +56,7 @@ pub(super) fn adopt_replaced_copies(journal: &mut Journal) {
 
 /// Adopts the configuration files of Strongroom's tools, if the files still have their initial content.
 fn adopt_configuration(journal: &mut Journal) {
-    for tool in TOOLS_WITH_FILE {
+    for tool in TOOLS_WITH_CONFIG_FILE {
         let file = Path::new(tool.default_file);
         let initial = Content::from_bytes(tool.initial_content().as_bytes());
         if journal.owns(&aws_path("bin").join(tool.name)) && Content::read(file) == Some(initial) {
@@ -65,8 +67,8 @@ fn adopt_configuration(journal: &mut Journal) {
 
 /// Adopts the directories of the installation.
 ///
-/// Nothing shows who has created a directory. Therefore the standard directories in [`ROOT`] are adopted only
-/// if no other installation has files there, and directories outside `/opt` are never adopted.
+/// It's unknown who has created a directory. Therefore [`ROOT`] and its standard subdirectories are adopted
+/// only if Strongroom owns all files in `bin`, `lib` and `java`. Directories outside `/opt` aren't adopted.
 fn adopt_directories(journal: &mut Journal) {
     let mut directories = vec![PathBuf::from(OWN_DIRECTORY)];
     let installed: Vec<_> =
@@ -102,8 +104,8 @@ fn is_packaged(target: &Path) -> bool {
 
 /// Returns whether a file in [`OWN_DIRECTORY`] is still one of Strongroom's.
 ///
-/// An administrator may have overwritten the file with another vendor's library, which is recognized because
-/// it doesn't contain the string "strongroom".
+/// An administrator may have overwritten the file with another vendor's library. Such a library is recognized
+/// by not containing the string "strongroom".
 fn is_strongroom_file(path: &Path) -> bool {
     if let Ok(target) = fs::read_link(path) {
         return is_packaged(&target);

@@ -1,5 +1,8 @@
 //! `strongroom cloudhsm on` and `off`, which install and remove Strongroom at the paths of AWS CloudHSM's
 //! client, so that programs and scripts for CloudHSM run unchanged.
+//!
+//! A [`Journal`] records what `on` has created, so that neither command changes the files of other software,
+//! such as AWS's own packages.
 
 mod header;
 mod install;
@@ -39,12 +42,12 @@ pub(crate) fn run(command: &CloudHsmCommand) -> Result<Output, CliError> {
 }
 
 fn turn_on(jar: Option<&Path>, versions: &[String]) -> Result<Output, CliError> {
-    let installation = install::install(jar, versions)?;
-    let links = path_strings(&installation.links);
+    let installer = install::install(jar, versions)?;
+    let links = path_strings(&installer.links);
 
     let summary = format!("Strongroom answers at {} paths of AWS's client, in {ROOT}.", links.len());
-    let text = installation.warnings.iter().fold(paragraph(summary), Text::warning);
-    Ok(text.with_json(json!({ "links": links, "warnings": installation.warnings })))
+    let text = installer.warnings.iter().fold(paragraph(summary), Text::warning);
+    Ok(text.with_json(json!({ "links": links, "warnings": installer.warnings })))
 }
 
 fn turn_off() -> Result<Output, CliError> {
@@ -65,8 +68,8 @@ fn turn_off() -> Result<Output, CliError> {
     Ok(text.with_json(json!({ "removed": removed, "left": remaining, "warnings": warnings })))
 }
 
-/// Removes only the links to Strongroom's jar, and only if another installation has a jar beside them.
-/// Strongroom's packages run this from a trigger.
+/// Removes Strongroom's links from `/opt/cloudhsm/java` if other software has a jar in that directory.
+/// Strongroom's system packages run this from a package manager's trigger.
 fn remove_conflicting_links() -> Result<Output, CliError> {
     let mut journal = Journal::open()?;
     legacy::adopt_installation(&mut journal);

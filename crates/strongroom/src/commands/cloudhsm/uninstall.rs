@@ -1,11 +1,13 @@
 //! `strongroom cloudhsm off`, which removes the files that `cloudhsm on` has installed.
+//!
+//! Only paths that the [`Journal`] *owns* are removed: those that still have the content that `on` gave them.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::journal::Journal;
-use super::layout::{OWN_DIRECTORY, ROOT, TOOLS_WITH_FILE, aws_path, list_directory};
+use super::layout::{OWN_DIRECTORY, ROOT, TOOLS_WITH_CONFIG_FILE, aws_path, list_directory};
 use super::{header, legacy};
 use crate::error::CliError;
 
@@ -14,7 +16,7 @@ const PACKAGE_QUERIES: [[&str; 2]; 2] = [["/usr/bin/dpkg-query", "--search"], ["
 
 /// The result of `cloudhsm off`.
 pub(super) struct Removal {
-    /// The removed paths of AWS's client, not counting configuration files.
+    /// The paths of AWS's client that were removed, not counting configuration files.
     pub(super) removed: Vec<PathBuf>,
     /// Everything that remains in [`ROOT`], and the paths elsewhere that `cloudhsm on` has created but that
     /// have changed since.
@@ -30,20 +32,21 @@ pub(super) fn uninstall() -> Result<Removal, CliError> {
     let mut removed = journal.remove_files(|_| true)?;
     removed.retain(|path| !path.starts_with(OWN_DIRECTORY) && !path.starts_with(aws_path("etc")));
 
-    // The content of `ROOT` is listed from the disk instead of the journal. The ancestors of `ROOT` aren't
-    // listed at all, because they remain only for the sake of that content.
+    // What remains in `ROOT` is listed from the disk, because the journal doesn't know the files of other
+    // software. The ancestors of `ROOT` are omitted, because they remain only to hold those files.
     let mut remaining = BTreeSet::from_iter(journal.delete()?);
     remaining.retain(|path| !path.starts_with(ROOT) && !Path::new(ROOT).starts_with(path));
     remaining.extend(list_remaining(Path::new(ROOT)));
     Ok(Removal { removed, remaining })
 }
 
-/// Disowns the paths that a package of AWS needs, if one was installed after Strongroom.
+/// Disowns the paths that an AWS package needs, if one was installed after Strongroom.
 ///
-/// Such a package can have identical configuration files and the same empty `run` directory, so these paths
-/// still match the journal.
+/// Such a package can have identical configuration files and the same empty `run` directory. These paths
+/// still match the journal, so they would otherwise be removed.
 fn disown_shared_paths(journal: &mut Journal) {
-    for tool in TOOLS_WITH_FILE {
+    for tool in TOOLS_WITH_CONFIG_FILE {
+        // If the tool isn't Strongroom's, its configuration file now belongs to the package as well.
         let program = aws_path("bin").join(tool.name);
         if program.exists() && !journal.owns(&program) {
             journal.disown(Path::new(tool.default_file));

@@ -17,11 +17,12 @@ pub(super) struct Change {
     pub(super) cluster_id: Option<String>,
     /// The host and the port of each node.
     pub(super) servers: Option<Vec<(String, u16)>>,
-    ca: Option<PathBuf>,
+    /// The absolute path of the file with the cluster's CA certificate.
+    ca_file: Option<PathBuf>,
     /// The client's identity for the outer of CloudHSM's two TLS layers.
     server_identity: Option<TlsIdentity>,
-    /// The client's identity for CloudHSM's inner TLS layer. Strongroom has only one layer, for which this
-    /// identity takes precedence.
+    /// The client's identity for CloudHSM's inner TLS layer. Strongroom has only one layer, and prefers this
+    /// identity if both are set.
     hsm_identity: Option<TlsIdentity>,
     key_availability_check: Option<bool>,
     clear_key_extraction: Option<bool>,
@@ -51,7 +52,7 @@ impl Change {
         Ok(Self {
             cluster_id: settings.cluster_id.clone(),
             servers: if servers.is_empty() { None } else { Some(servers) },
-            ca: settings.hsm_ca_cert.as_deref().map(absolute).transpose()?,
+            ca_file: settings.hsm_ca_cert.as_deref().map(absolute).transpose()?,
             server_identity: TlsIdentity::from_options(
                 settings.server_client_cert_file.as_deref(),
                 settings.server_client_key_file.as_deref(),
@@ -60,16 +61,19 @@ impl Change {
                 settings.client_cert_hsm_tls_file.as_deref(),
                 settings.client_key_hsm_tls_file.as_deref(),
             )?,
-            key_availability_check: toggle(
+            key_availability_check: flag_pair_value(
                 settings.enable_key_availability_check,
                 settings.disable_key_availability_check,
             ),
-            clear_key_extraction: toggle(
+            clear_key_extraction: flag_pair_value(
                 library.enable_clear_key_extraction_in_software,
                 library.disable_clear_key_extraction_in_software,
             ),
-            ecdh_without_kdf: toggle(library.enable_ecdh_without_kdf, library.disable_ecdh_without_kdf),
-            certificate_storage: toggle(
+            ecdh_without_kdf: flag_pair_value(
+                library.enable_ecdh_without_kdf,
+                library.disable_ecdh_without_kdf,
+            ),
+            certificate_storage: flag_pair_value(
                 library.enable_certificate_storage,
                 library.disable_certificate_storage,
             ),
@@ -97,8 +101,8 @@ impl Change {
             ));
         }
 
-        if let Some(ca) = &self.ca {
-            file.set(slot, "ca_file", utf8_path(ca)?);
+        if let Some(ca_file) = &self.ca_file {
+            file.set(slot, "ca_file", utf8_path(ca_file)?);
         }
         if let Some(identity) = self.hsm_identity.as_ref().or(self.server_identity.as_ref()) {
             file.set(slot, "client_cert", utf8_path(&identity.certificate)?);
@@ -125,7 +129,8 @@ impl Change {
 
         if let Some(servers) = &self.servers {
             file.set_servers(slot, servers);
-            // If the local sockets in `nodes` stayed, the module would connect to them as well.
+            // `nodes` lists local sockets. It's removed, or the module would connect to those sockets as
+            // well.
             file.unset(slot, "nodes");
         }
         Ok(())
@@ -146,8 +151,8 @@ impl Change {
             && Tool::invoked().is_some()
             && let Some(members) = cluster.as_object_mut()
         {
-            // In AWS's tools, `-a` and `--cluster-id` are alternative ways to select a cluster, so new
-            // addresses replace the previous ID.
+            // In AWS's tools, `-a` and `--cluster-id` are alternative ways to select a cluster. So when the
+            // program runs as one of those tools, new addresses remove the previous ID.
             members.remove("cluster_id");
         }
 
@@ -158,8 +163,8 @@ impl Change {
                 .collect();
         }
 
-        if let Some(ca) = &self.ca {
-            cluster["hsm_ca_file"] = json!(ca);
+        if let Some(ca_file) = &self.ca_file {
+            cluster["hsm_ca_file"] = json!(ca_file);
         }
         if let Some(identity) = &self.server_identity {
             cluster["client_cert_path"] = json!(identity.certificate);
@@ -194,7 +199,7 @@ impl Change {
             json["logging"]["log_level"] = json!(level);
         }
 
-        // `--log-file` implies logging to a file, unless `--log-type` says otherwise.
+        // `--log-file` implies logging to a file. An explicit `--log-type` overrides that below.
         if let Some(file) = &self.log_file {
             json["logging"]["log_file"] = json!(file);
             json["logging"]["log_type"] = json!("file");
@@ -217,7 +222,7 @@ impl Change {
 }
 
 impl TlsIdentity {
-    /// Combines two options, which clap accepts only together.
+    /// Combines the options for a certificate and its key. clap accepts either both options or neither.
     fn from_options(certificate: Option<&Path>, key: Option<&Path>) -> Result<Option<Self>, CliError> {
         let Some((certificate, key)) = certificate.zip(key) else { return Ok(None) };
         Ok(Some(Self { certificate: absolute(certificate)?, key: absolute(key)? }))
@@ -225,7 +230,7 @@ impl TlsIdentity {
 }
 
 /// Combines a pair of `--enable-…` and `--disable-…` flags. Returns `None` if neither flag is set.
-fn toggle(enable: bool, disable: bool) -> Option<bool> {
+fn flag_pair_value(enable: bool, disable: bool) -> Option<bool> {
     (enable || disable).then_some(enable)
 }
 

@@ -16,8 +16,8 @@ const DEFAULT_REGION: &str = "us-east-1";
 
 /// Returns the host and the port of each active node of the cluster `id`.
 ///
-/// `endpoint` and `region` are the values of the options, which take precedence over AWS's environment
-/// variables.
+/// `endpoint` and `region` are the values of `--endpoint` and `--region`, which take precedence over AWS's
+/// environment variables.
 pub(super) fn node_addresses(
     id: &str,
     endpoint: Option<&str>,
@@ -30,7 +30,8 @@ pub(super) fn node_addresses(
     let response = describe_cluster(id, &endpoint, &region)?;
     let mut addresses = active_nodes(id, &region, &response)?.ok_or_else(|| malformed_response(&endpoint))?;
 
-    // A node that listens on all interfaces is reachable on the host that serves the API.
+    // 0.0.0.0 means that a node listens on all interfaces, so the node is addressed by the API's host
+    // instead.
     for (host, _) in &mut addresses {
         if host == "0.0.0.0" {
             host.clone_from(&endpoint.host);
@@ -60,6 +61,7 @@ fn describe_cluster(id: &str, endpoint: &Endpoint, region: &str) -> Result<Value
     let body = json!({ "Filters": { "clusterIds": [id] } }).to_string();
     let mut headers = vec![
         ("content-type".to_owned(), "application/x-amz-json-1.1".to_owned()),
+        // `BaldrApiService` is the target prefix of AWS's CloudHSM API.
         ("x-amz-target".to_owned(), "BaldrApiService.DescribeClusters".to_owned()),
     ];
     if let Some(credentials) = credentials(endpoint, region)? {
@@ -70,13 +72,13 @@ fn describe_cluster(id: &str, endpoint: &Endpoint, region: &str) -> Result<Value
     let (status, response) = endpoint.post(&headers, &body)?;
     let response: Value = serde_json::from_str(&response).map_err(|_| malformed_response(endpoint))?;
     if status != 200 {
-        return Err(rejection(endpoint, status, &response));
+        return Err(rejection_error(endpoint, status, &response));
     }
     Ok(response)
 }
 
-/// Returns the credentials that sign the call, or `None` if the call can go unsigned. Only an API on this
-/// machine can be called without credentials from the environment.
+/// Returns the credentials that sign the call, or `None` if the call needs no signature. Fails if the
+/// environment has no credentials and the API is on another machine.
 fn credentials(endpoint: &Endpoint, region: &str) -> Result<Option<Credentials>, CliError> {
     if let Some(id) = env_value("AWS_ACCESS_KEY_ID")
         && let Some(secret) = env_value("AWS_SECRET_ACCESS_KEY")
@@ -93,8 +95,9 @@ fn credentials(endpoint: &Endpoint, region: &str) -> Result<Option<Credentials>,
         return Err(CliError::new(ErrorCode::Aws, message));
     }
 
-    // The API learns the region only from a signature, so placeholder credentials sign the call for any other
-    // region than the default. Real credentials are often missing because sudo drops the variables.
+    // A local API needs no real credentials, which are often missing because sudo drops the variables. But
+    // the API learns the region only from a signature. So for a region other than the default, the call is
+    // signed with placeholder credentials.
     if region != DEFAULT_REGION {
         return Ok(Some(Credentials { id: "unused".to_owned(), secret: "unused".to_owned(), token: None }));
     }
@@ -122,7 +125,8 @@ fn active_nodes(id: &str, region: &str, response: &Value) -> Result<Option<Vec<(
     Ok(Some(addresses))
 }
 
-fn rejection(endpoint: &Endpoint, status: u16, response: &Value) -> CliError {
+/// Returns the error for a response whose status isn't 200.
+fn rejection_error(endpoint: &Endpoint, status: u16, response: &Value) -> CliError {
     let reason = ["message", "Message", "__type"].into_iter().find_map(|member| response[member].as_str());
     let message = format!(
         "the AWS API at {} refused the call (status {status}): {}",

@@ -20,10 +20,10 @@ pub(super) enum Document {
 
 impl Document {
     /// Reads a file, or returns an empty document if the file doesn't exist. The file's extension selects the
-    /// format, unless `is_cloudhsm` forces CloudHSM's format.
-    pub(super) fn read(path: &Path, is_cloudhsm: bool) -> Result<Self, CliError> {
+    /// format, unless `force_cloudhsm_format` is set.
+    pub(super) fn read(path: &Path, force_cloudhsm_format: bool) -> Result<Self, CliError> {
         let content = files::read_with_limit(path, MAX_CONFIG_MIB)?;
-        if !is_cloudhsm && !Config::is_cloudhsm_name(path) {
+        if !force_cloudhsm_format && !Config::is_cloudhsm_name(path) {
             let file = ClientFile::parse(&content.unwrap_or_default());
             return Ok(Self::Toml(Box::new(file.map_err(|error| invalid_file(path, error))?)));
         }
@@ -58,7 +58,7 @@ impl Document {
         self.cluster_ids().is_empty()
     }
 
-    /// Returns an option of `configure` that is still needed before the module can use the document.
+    /// Returns an option that the user must still pass to `configure` before the module can use the document.
     ///
     /// Incomplete documents are normal, because AWS's guide sets the addresses and the CA in separate
     /// commands.
@@ -73,21 +73,21 @@ impl Document {
         None
     }
 
-    /// Returns whether the document is in CloudHSM's format, and any of its clusters has the CA file `ca`.
+    /// Returns whether the document is in CloudHSM's format, and any of its clusters uses the CA file `ca`.
     pub(super) fn has_ca(&self, ca: &Path) -> bool {
         let Self::CloudHsm(json) = self else { return false };
         cluster_entries(json).iter().any(|entry| entry["cluster"]["hsm_ca_file"].as_str() == ca.to_str())
     }
 
-    /// Returns whether the document has the cluster `id`, with the addresses of its nodes.
+    /// Returns whether the document has the cluster `id`, and addresses for that cluster's nodes.
     pub(super) fn has_addresses(&self, id: &str) -> bool {
-        self.position(id).is_some_and(|index| self.has_addresses_at(index))
+        self.cluster_index(id).is_some_and(|index| self.has_addresses_at(index))
     }
 
     /// Adds a cluster with the settings in `change`. Fails if the cluster's ID is already in use.
     pub(super) fn add_cluster(&mut self, change: &Change) -> Result<(), CliError> {
         let id = change.cluster_id.as_deref().unwrap_or_default();
-        if self.position(id).is_some() {
+        if self.cluster_index(id).is_some() {
             let message = format!(
                 "cluster {id} already exists: change it with `strongroom configure --cluster-id {id}`"
             );
@@ -95,7 +95,8 @@ impl Document {
         }
 
         // A freshly installed file has a placeholder entry without an ID, which the first cluster replaces.
-        let has_only_placeholder = self.cluster_ids() == [""] && !self.has_addresses("");
+        let no_id = "";
+        let has_only_placeholder = self.cluster_ids() == [no_id] && !self.has_addresses(no_id);
         if !has_only_placeholder {
             self.append(id);
         }
@@ -110,7 +111,8 @@ impl Document {
             self.append(change.cluster_id.as_deref().unwrap_or("cluster"));
         }
 
-        // As in AWS's tools, a sole cluster is selected even by a different ID, and then takes that ID.
+        // As in AWS's tools, a sole cluster is edited even if the change has another ID, which then replaces
+        // the cluster's ID.
         if ids.len() <= 1 {
             return self.apply(0, change);
         }
@@ -122,13 +124,13 @@ impl Document {
             );
             return Err(CliError::new(ErrorCode::Usage, message));
         };
-        let index = self.position(id).ok_or_else(|| unknown_cluster(id, &ids))?;
+        let index = self.cluster_index(id).ok_or_else(|| unknown_cluster(id, &ids))?;
         self.apply(index, change)
     }
 
     /// Removes the cluster `id`. Fails if the document doesn't have that cluster.
     pub(super) fn remove_cluster(&mut self, id: &str) -> Result<(), CliError> {
-        let index = self.position(id).ok_or_else(|| unknown_cluster(id, &self.cluster_ids()))?;
+        let index = self.cluster_index(id).ok_or_else(|| unknown_cluster(id, &self.cluster_ids()))?;
 
         match self {
             Self::Toml(file) => file.remove(index),
@@ -154,7 +156,8 @@ impl Document {
         }
     }
 
-    /// Records in a document in CloudHSM's format when its addresses were set. See [`AddressRecord`].
+    /// Stores an [`AddressRecord`] with the time at which the addresses were set, so that editing other
+    /// settings doesn't make the addresses look new. This applies only to CloudHSM's format.
     ///
     /// If this command has set an address, the file's own timestamp is accurate, and the record is removed.
     /// The file at `path` must still have its previous content.
@@ -183,10 +186,11 @@ impl Document {
         }
     }
 
-    fn position(&self, id: &str) -> Option<usize> {
+    fn cluster_index(&self, id: &str) -> Option<usize> {
         self.cluster_ids().iter().position(|candidate| candidate == id)
     }
 
+    /// Returns whether the cluster at `index` has addresses. The placeholder of a new file doesn't count.
     fn has_addresses_at(&self, index: usize) -> bool {
         match self {
             Self::Toml(file) => {

@@ -42,7 +42,8 @@ impl Endpoint {
             return Err(invalid_url(url, "because it names no host"));
         };
 
-        // The URL's authority differs from the rebuilt one if it has a user name or an invalid port.
+        // The authority is rebuilt from the host and the port. If the result differs from the original, the
+        // URL has a user name or an invalid port, and is rejected.
         let authority = uri.port_u16().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
         let has_plain_authority = uri.authority().is_some_and(|original| original.as_str() == authority);
         if !has_plain_authority || uri.path_and_query().is_some_and(|path| path != "/") {

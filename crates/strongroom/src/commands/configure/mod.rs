@@ -67,7 +67,8 @@ fn remove_cluster(id: &str, file: Option<&Path>) -> Result<Output, CliError> {
     let mut document = target.read()?;
 
     document.remove_cluster(id)?;
-    document.record_address_time(&target.path, false);
+    let has_new_address = false;
+    document.record_address_time(&target.path, has_new_address);
     target.write(&mut document)?;
 
     let text = paragraph(format!("Removed cluster {id} from {}.", target.path.display()));
@@ -98,11 +99,13 @@ fn requested_change(settings: &Settings, document: &Document) -> Result<Change, 
         return Ok(change);
     }
 
-    // Together with other settings, the ID of a known cluster only selects the entry to edit. Such a command
-    // must also work while the cluster's nodes and the AWS API are unreachable.
+    // If the ID of a known cluster is passed together with other settings, it only selects the entry to edit.
+    // The lookup is then skipped, so that the command also works while the AWS API is unreachable.
     let endpoint = settings.endpoint.as_deref();
     let region = settings.region.as_deref();
-    if change.has_only_id() || endpoint.is_some() || region.is_some() || !document.has_addresses(id) {
+    let only_selects_entry =
+        !change.has_only_id() && endpoint.is_none() && region.is_none() && document.has_addresses(id);
+    if !only_selects_entry {
         change.servers = Some(discovery::node_addresses(id, endpoint, region)?);
     }
     Ok(change)
@@ -130,7 +133,8 @@ fn describe_result(settings: &Settings, target: &Target, document: &Document, co
         data["missing"] = missing.into();
     }
 
-    // The remaining advice doesn't apply to AWS's tools, each of which configures one particular library.
+    // The remaining advice is omitted for AWS's tools, because each of them configures one particular
+    // library.
     if Tool::invoked().is_some() {
         return text.with_json(data);
     }
@@ -139,6 +143,7 @@ fn describe_result(settings: &Settings, target: &Target, document: &Document, co
         text = text.blank_line().paragraph(format!("Note: {note}"));
         data["note"] = note.into();
     }
+    // Warn if the key commands and the module would now connect to different clusters.
     if settings.config.is_none()
         && let Ok(command_config) = lookup::for_keys(&HomeOption::default())
         && let Some(warning) = lookup::mismatch_warning(&command_config.path, None)

@@ -28,13 +28,13 @@ pub(super) fn signature_headers(
     body: &str,
 ) -> Vec<(String, String)> {
     let time = timestamp(now);
-    let date = &time[..8];
+    let date = &time[.."YYYYMMDD".len()];
     let mut added = vec![("x-amz-date".to_owned(), time.clone())];
     if let Some(token) = &credentials.token {
         added.push(("x-amz-security-token".to_owned(), token.clone()));
     }
 
-    // The canonical request has the headers sorted by name, with trimmed values.
+    // SigV4 signs the headers in canonical form: sorted by name, and with trimmed values.
     let mut signed = vec![("host", host.to_owned())];
     signed.extend(headers.iter().chain(&added).map(|(name, value)| (name.as_str(), value.trim().to_owned())));
     signed.sort_unstable();

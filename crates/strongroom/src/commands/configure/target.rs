@@ -20,8 +20,8 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Selects the file of the `--config` option. Without the option, selects the file of the AWS tool under
-    /// whose name the program runs, or else the user's own configuration file.
+    /// Selects the file that `--config` names. Without that option, the file is that of the AWS tool whose
+    /// name the program runs under, or else the user's own configuration file.
     pub(super) fn new(config_option: Option<&Path>) -> Result<Self, CliError> {
         if let Some(path) = config_option {
             return Ok(Self { path: absolute(path)?, tool: None });
@@ -36,7 +36,8 @@ impl Target {
     }
 
     pub(super) fn read(&self) -> Result<Document, CliError> {
-        Document::read(&self.path, self.tool.is_some())
+        let force_cloudhsm_format = self.tool.is_some();
+        Document::read(&self.path, force_cloudhsm_format)
     }
 
     /// Describes what the user must still do before applications can use `document`. Returns `None` if the
@@ -50,8 +51,8 @@ impl Target {
             return Some(format!("the library needs more to use it:  {name} {option}"));
         }
 
-        // A missing default CA file isn't an error, because container images are often configured before the
-        // certificate is copied into them.
+        // If the default CA file doesn't exist yet, the document counts as incomplete rather than invalid,
+        // because container images are often configured before the certificate is copied into them.
         let ca = Tool::default_ca(&self.path);
         if document.has_ca(&ca) && !ca.exists() {
             return Some(format!(
@@ -62,7 +63,8 @@ impl Target {
         None
     }
 
-    /// Validates `document` as the module would, writes it, and returns the parsed configuration.
+    /// Validates `document` as the module would, writes it, and returns the parsed configuration. For an AWS
+    /// tool's file, the default CA file and log file are filled in first.
     ///
     /// A document without clusters, or one that later commands must still complete, is written without
     /// validation. The returned configuration is empty in that case.
@@ -93,7 +95,8 @@ impl Target {
 
     fn validate(&self, text: &str) -> Result<Config, ConfigError> {
         match self.tool {
-            // Error messages must suggest the tool, because `strongroom configure` would edit another file.
+            // The tool's name is passed so that error messages suggest the tool. `strongroom configure` would
+            // edit another file.
             Some(tool) => Config::check_cloudhsm(&self.path, text, tool.name),
             None => Config::check(&self.path, text),
         }
@@ -104,8 +107,8 @@ impl Target {
     }
 }
 
-/// Returns the file that the module reads before any other: the file of `STRONGROOM_CONFIG` or
-/// `STRONGROOM_HOME`, or else the user's own configuration file. The file doesn't have to exist.
+/// Returns the configuration file that the module looks for first: the one that `STRONGROOM_CONFIG` or
+/// `STRONGROOM_HOME` selects, or else the user's own file. The file doesn't have to exist.
 fn user_file() -> Option<PathBuf> {
     let choice = Resolver::new(Caller::Configure, &|name| env::var_os(name)).resolve().ok()?;
     Some(choice.path)

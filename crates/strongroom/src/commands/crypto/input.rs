@@ -32,7 +32,7 @@ pub(super) enum Scheme {
 
 impl SignatureInput {
     /// Prepares the input for ECDSA or RSA, where the node receives only a digest. The command hashes the
-    /// message itself, so the message isn't limited by the size of a request.
+    /// message itself, so the message can be longer than a request. `class` is the class of key to look for.
     pub(super) fn for_digest(
         message: &Message,
         class: ObjectClass,
@@ -46,8 +46,9 @@ impl SignatureInput {
         Ok(Self { filter, mechanism, data, digested: true })
     }
 
-    /// Prepares the input for a [`Scheme`]. The node receives the whole message, or else 64 bytes: ML-DSA's
-    /// message representative mu, or the SHA-512 digest for Ed25519ph.
+    /// Prepares the input for a [`Scheme`]. The node normally receives the whole message. For Ed25519ph it
+    /// receives the SHA-512 digest, and for ML-DSA with `--data-type digest` the message representative mu
+    /// (FIPS 204). Both have 64 bytes.
     pub(super) fn for_message(
         message: &WholeMessage,
         class: ObjectClass,
@@ -146,7 +147,7 @@ fn read_digest(message: &Message, hash: Hash) -> Result<Blob, CliError> {
     }
 }
 
-/// Returns the decoded value of `--data`, or the content of the file `--data-path`.
+/// Returns the decoded value of `--data`, or the content of the file that `--data-path` names.
 fn read_data(option: &DataOption) -> Result<Blob, CliError> {
     if let Some(text) = &option.data {
         return from_base64(text)

@@ -123,7 +123,8 @@ fn verify_message(
     verify(sessions, &arguments.access, &arguments.signature, input)
 }
 
-/// Verifies a signature. The signature's encoding isn't known, so each possible decoding is tried in turn.
+/// Verifies a signature. A signature file can be base64 or binary, and an ECDSA signature has two formats. So
+/// each candidate is tried in turn, and one valid candidate is enough.
 fn verify(
     sessions: &SessionManager,
     access: &Access,
@@ -149,7 +150,8 @@ fn verify(
     Err(CliError::verbatim("Signature verification failed"))
 }
 
-/// Returns the signature from `--signature`, or the possible decodings of the file `--signature-path`.
+/// Returns the signature from `--signature`, or the possible decodings of the file that `--signature-path`
+/// names.
 fn read_signature(option: &SignatureOption) -> Result<Vec<Blob>, CliError> {
     if let Some(text) = &option.signature {
         let message = "--signature isn't base64: give the bytes in a file with --signature-path";
@@ -164,7 +166,7 @@ fn read_signature(option: &SignatureOption) -> Result<Vec<Blob>, CliError> {
     Ok(possible_decodings(files::read_output(path)?, "signature"))
 }
 
-/// Returns the forms in which to try a signature.
+/// Returns the formats in which to try a signature.
 ///
 /// OpenSSL and Java encode ECDSA signatures in DER, whereas PKCS#11 concatenates `r` and `s`. So a signature
 /// that parses as DER is tried in converted form first, and then unchanged.

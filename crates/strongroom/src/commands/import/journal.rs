@@ -1,8 +1,8 @@
 //! The journal of an import, `import.json` in the home directory.
 //!
-//! The journal has an entry for each token that an import has started to copy, until the import has finished
-//! all its tokens. After an interruption, the next import uses the entries to skip the finished tokens, and
-//! to still report their rejected objects.
+//! An import copies each SoftHSM token into a new cluster. It adds an entry to the journal when it starts on
+//! a token, and removes its entries when all tokens are finished. After an interruption, the next import uses
+//! the entries to skip the finished tokens, and to report which of their objects were rejected.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,7 +18,8 @@ use super::source::Source;
 use crate::error::{CliError, ErrorCode};
 use crate::system::files;
 
-/// The content of the journal. The caller must hold the lock of `secrets.json` while it uses a journal.
+/// The content of the journal. The caller must hold the lock from [`crate::config::secrets::lock`] while it
+/// uses a journal.
 pub(super) struct Journal {
     path: PathBuf,
     /// The entries, by the name of the cluster that the token is imported into.
@@ -27,9 +28,9 @@ pub(super) struct Journal {
 
 #[derive(Serialize, Deserialize)]
 struct Entry {
-    /// Detects a token that has changed since it was imported.
+    /// The token's checksum, which reveals whether the token has changed since it was imported.
     token_checksum: u64,
-    /// Distinguishes the cluster from a later one with the same name.
+    /// The cluster's serial number, which distinguishes the cluster from a later one with the same name.
     cluster_serial: String,
     /// The JSON report about the token, or null while the token is still being imported.
     report: Value,
@@ -46,8 +47,8 @@ impl Journal {
 
     /// Returns the saved report if a previous import has finished this token.
     ///
-    /// Returns `None` if, since then, the token has changed, the cluster has been replaced, or the number of
-    /// objects in the cluster has changed.
+    /// Returns `None` if the report is outdated: the token has changed, the cluster has been replaced, or the
+    /// cluster has a different number of objects.
     pub(super) fn finished_report(&self, source: &Source, cluster: &ClusterStatus) -> Option<Value> {
         let entry = self.entries.get(&source.cluster)?;
         let is_current = entry.token_checksum == source.checksum
@@ -56,7 +57,8 @@ impl Journal {
         if is_current { Some(entry.report.clone()) } else { None }
     }
 
-    /// Returns whether an import has started to fill the cluster, and not just one with the same name.
+    /// Returns whether an import has started to fill this cluster. An earlier cluster with the same name
+    /// doesn't count.
     pub(super) fn has_started(&self, cluster: &ClusterStatus) -> bool {
         self.entries.get(&cluster.name).is_some_and(|entry| entry.cluster_serial == cluster.serial)
     }

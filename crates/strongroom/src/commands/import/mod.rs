@@ -65,7 +65,7 @@ fn import_softhsm(arguments: &ImportSoftHsm) -> Result<Output, CliError> {
 fn import_all(home: &Home, status: &Status, sources: &[Source], nodes: u16) -> Result<Vec<Value>, CliError> {
     let mut journal = Journal::load(home)?;
 
-    // A cluster name that is already taken fails the import before any cluster is created.
+    // All clusters are checked first, so that a name conflict fails the import before any cluster is created.
     let saved_reports: Vec<Option<Value>> = sources
         .iter()
         .map(|source| target::check_existing(home, status, source, &journal))
@@ -101,7 +101,8 @@ fn import_token(home: &Home, source: &Source, nodes: u16, journal: &mut Journal)
 }
 
 fn next_steps(sources: &[Source]) -> String {
-    // The module would read a PIN that contains a colon as `user:password`.
+    // The module would read a PIN that contains a colon as `user:password`, so such a PIN needs the user's
+    // name as a prefix.
     if sources.iter().any(|source| source.pin.contains(':')) {
         format!("{NEXT_STEPS}, but write `app:` before one with a colon")
     } else {

@@ -16,8 +16,8 @@ use crate::session::Session;
 
 /// The attributes that are omitted from the template of a new object.
 ///
-/// PKCS#11 doesn't let a client set the history of a key, or the sizes that follow from its value. Only an
-/// officer can set `CKA_TRUSTED`, which [`mark_trusted`] does afterward.
+/// PKCS#11 doesn't let a client set the attributes that describe a key's history, or the sizes that follow
+/// from its value. Only an officer can set `CKA_TRUSTED`, which [`mark_trusted`] does afterward.
 const OMITTED_ATTRIBUTES: [A; 8] = [
     A::LOCAL,
     A::KEY_GEN_MECHANISM,
@@ -46,7 +46,7 @@ pub(super) struct ImportedObjects {
     pub(super) count: usize,
     /// A JSON description of each object that wasn't created, with the reason.
     pub(super) rejected: Vec<Json>,
-    /// For each attribute, the number of objects in which its value differs from that in SoftHSM's token.
+    /// For each attribute, the number of objects whose imported value differs from the value in SoftHSM.
     pub(super) changed: BTreeMap<A, usize>,
     /// The new objects that had `CKA_TRUSTED` in SoftHSM's token.
     pub(super) trusted: Vec<Handle>,
@@ -99,8 +99,8 @@ fn import_object(
     object: &Object,
     imported: &mut ImportedObjects,
 ) -> Result<(), ObjectError> {
-    if let Some(damage) = &object.corruption {
-        return Err(ObjectError::Rejected { reason: format!("it's damaged: {damage}") });
+    if let Some(corruption) = &object.corruption {
+        return Err(ObjectError::Rejected { reason: format!("it's damaged: {corruption}") });
     }
 
     let handle = create(session, &object.attributes)?;
@@ -121,7 +121,7 @@ fn create(session: &Session, attributes: &Attributes) -> Result<Handle, ObjectEr
         return Err(ObjectError::Rejected { reason });
     }
 
-    // The node can't be left to reject an oversized object, because the request would be too long to send.
+    // The size is checked here instead of by the node, because an oversized request couldn't even be sent.
     let template = template(attributes);
     let size: usize = template.iter().map(|(_, value)| byte_len(value)).sum();
     if size > limits::MAX_OBJECT {
@@ -144,6 +144,7 @@ fn template(attributes: &Attributes) -> Attributes {
         .map(|(attribute, value)| (attribute, value.clone()))
         .collect();
 
+    // SoftHSM stores Montgomery keys with the Edwards key type, so the type is corrected from the curve.
     if let Some(stored_type) = attributes.ulong(A::KEY_TYPE).and_then(KeyType::from_ck) {
         template.set(A::KEY_TYPE, real_key_type(stored_type, attributes).to_ck());
     }
@@ -175,18 +176,21 @@ fn changed_attributes(session: &Session, handle: Handle, original: &Attributes) 
     Ok(changed)
 }
 
-/// Returns whether the imported value of an attribute differs from its value in SoftHSM's token.
+/// Returns whether the imported value of an attribute differs from its value in SoftHSM's token. A value that
+/// the cluster doesn't reveal counts as unchanged.
 fn differs(attribute: A, original: &Value, imported: &AttributeResult) -> bool {
     match (original, imported) {
-        // The same point can be stored with or without its DER wrapping.
+        // The same point can be stored with or without a DER wrapping, so the bare points are compared.
         (Value::Bytes(original), AttributeResult::Value(Value::Bytes(imported)))
             if attribute == A::EC_POINT =>
         {
             bare_point(original) != bare_point(imported)
         }
-        // If SoftHSM has left a value empty, the cluster may have computed it from the key.
+        // If SoftHSM has left a value empty, the cluster may have computed it from the key, which isn't
+        // reported as a change.
         (_, AttributeResult::Value(imported)) => original != imported && !is_empty(original),
-        // SoftHSM also stores `CKA_KEY_GEN_MECHANISM` with domain parameters, which have no such attribute.
+        // The new object doesn't have the attribute. That isn't reported for `CKA_KEY_GEN_MECHANISM`, because
+        // SoftHSM also stores it for domain parameters, for which PKCS#11 doesn't define it.
         (_, AttributeResult::Invalid) => attribute != A::KEY_GEN_MECHANISM && !is_empty(original),
         _ => false,
     }

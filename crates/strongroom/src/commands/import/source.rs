@@ -28,10 +28,12 @@ pub(super) struct Source {
     pub(super) pin: Zeroizing<String>,
     /// Whether the user PIN came from a prompt or from standard input. Such a PIN must not be printed.
     pub(super) is_pin_hidden: bool,
-    /// The token's SO PIN, if `--so-pin` was passed. It becomes the password of the cluster's officer.
+    /// The token's security officer (SO) PIN, if `--so-pin` was passed. It becomes the password of the
+    /// cluster's officer.
     pub(super) officer_pin: Option<Zeroizing<String>>,
     pub(super) objects: Vec<Object>,
-    /// A warning about changes that programs have made in SoftHSM mode. The import doesn't include them.
+    /// A warning about changes that programs have made to the token through Strongroom's SoftHSM mode.
+    /// SoftHSM doesn't see these changes, and the import doesn't include them.
     pub(super) warning: Option<String>,
 }
 
@@ -64,8 +66,8 @@ pub(super) fn read_selected(arguments: &ImportSoftHsm) -> Result<Vec<Source>, Cl
     Ok(sources)
 }
 
-/// Reads a line for each token and each PIN option that has the value `-`. Reads nothing if standard input is
-/// a terminal, where the user is prompted instead.
+/// Reads PINs from standard input. Each PIN option with the value `-` takes one line for each token. Reads
+/// nothing if standard input is a terminal, because the user is prompted instead.
 fn read_piped_pins(arguments: &ImportSoftHsm, tokens: &[Token]) -> Result<Vec<Zeroizing<String>>, CliError> {
     if io::stdin().is_terminal() {
         return Ok(Vec::new());
@@ -126,7 +128,7 @@ fn read_officer_pin(
 }
 
 /// Takes a token's PIN from the option's value, from the piped lines, or from a prompt that names `role`.
-/// The PIN that is returned can still be wrong.
+/// `is_correct` only selects among the piped lines, so the caller must still verify the returned PIN.
 fn read_pin(
     token: &Token,
     role: &str,
@@ -137,8 +139,9 @@ fn read_pin(
     match option {
         Some(PinArg::Given(pin)) => pin.read_new(),
         Some(PinArg::Stdin) if !piped_pins.is_empty() => {
-            // SoftHSM numbers its slots randomly, so the user can't know the order of the tokens, and every
-            // line is tried. The PINs are checked against the token's files, so a wrong one locks nothing.
+            // SoftHSM numbers its slots randomly, so the user can't know the order of the tokens. Therefore
+            // every line is tried. The check reads the token's files directly, so wrong PINs lock nothing. If
+            // no line matches, the first one is returned, and the caller reports it as wrong.
             let correct_pin = piped_pins.iter().find(|pin| is_correct(token, pin.as_bytes()));
             Ok(correct_pin.unwrap_or(&piped_pins[0]).clone())
         }
@@ -152,7 +155,8 @@ fn select(all_tokens: Tokens, names: &[String], directory: &Path) -> Result<Vec<
     let Tokens { mut tokens, mut unreadable } = all_tokens;
     let missing = names.iter().find(|name| !tokens.iter().any(|token| has_name(token, name)));
 
-    // An unreadable token matters only if all tokens are selected, or if it could be the missing one.
+    // An unreadable token fails the import only if all tokens are selected, or if it could be the missing
+    // one.
     if (names.is_empty() || missing.is_some())
         && let Some(error) = unreadable.pop()
     {

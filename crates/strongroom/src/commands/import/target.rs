@@ -2,7 +2,7 @@
 //!
 //! While the cluster is being filled, it contains a marker: a data object labeled "unfinished import". If the
 //! command is interrupted, the next import finds the marker and reinitializes the cluster, so that no object
-//! is imported twice.
+//! is imported twice. The [`Journal`] confirms that the marker really comes from an import.
 
 use serde_json::{Value, json};
 use strongroom_daemon_control::{ClusterStatus, CreateCluster, Status};
@@ -37,7 +37,7 @@ impl Target {
         let status = daemon::running_status(home)?;
         let existing = status.clusters.iter().find(|cluster| cluster.name == source.cluster);
 
-        // The passwords are saved before the cluster gets them, so that a crash can't lose them.
+        // The passwords are saved before they are set in the cluster, so that a crash can't lose them.
         let mut secrets = Secrets::load(home)?;
         let officer = choose_officer(home, source, existing, secrets.get(&source.cluster))?;
         secrets.set(&source.cluster, ClusterSecrets::new(officer.clone(), vec![crypto_user(source)]));
@@ -58,9 +58,10 @@ impl Target {
             request_cluster(home, &mut secrets, request, None, None)?;
         }
 
-        // SoftHSM returns `CKA_EC_POINT` of Edwards and Montgomery keys in DER. The token's applications
-        // expect that encoding, also for keys that they create later.
         let slot = client_toml::assign_slot(home, &source.cluster)?;
+
+        // SoftHSM returns the `CKA_EC_POINT` of Edwards and Montgomery keys in DER. The module is configured
+        // to do the same, because the token's applications expect that encoding, even for keys created later.
         client_toml::edit_cluster(home, &source.cluster, |file, slot| file.set(slot, "ec_point", "der"))?;
 
         Ok(Self { slot, session: Session::from_saved_config(home, &source.cluster)?, officer })
@@ -91,7 +92,7 @@ impl Target {
         }
 
         // The report is saved before the marker is deleted. After an interruption, the next import therefore
-        // finds at least one of the two, and recognizes the cluster as its own.
+        // finds at least one of the two, and recognizes the cluster as the result of an import.
         let report = self.report(source, &imported);
         let (_, serial) = self.session.label_and_serial()?;
         let (token_serial, _) = strongroom_model::split_serial(&serial);
@@ -104,14 +105,15 @@ impl Target {
     fn initialize(&self, label: &str) -> Result<(), CliError> {
         let request = Request::InitToken { password: blob(&self.officer.password), label: label.to_owned() };
         match self.execute(&request) {
-            // The last request of an interrupted import may still have been running, and have won the race
-            // against this one. An import sends one request at a time, so a single retry is enough.
+            // The daemon may still have been executing the last request of an interrupted import, which makes
+            // this request fail. An import sends one request at a time, so a single retry is enough.
             Err(error) if error.has_return_code(ReturnCode::FUNCTION_FAILED) => self.execute(&request),
             result => result,
         }
     }
 
-    /// Builds the JSON report about a token. The report is saved in the journal, so it contains no secrets.
+    /// Builds the JSON report about a token. The report is saved in the journal, so it must contain no
+    /// secrets.
     fn report(&self, source: &Source, imported: &ImportedObjects) -> Value {
         let changed: Vec<Value> = imported
             .changed
@@ -138,9 +140,10 @@ impl Target {
     }
 }
 
-/// Fails if the token's cluster already exists, unless an interrupted import has left it behind.
+/// Returns the saved report if an interrupted import has already finished this token, and `None` if the token
+/// must be imported.
 ///
-/// Returns the saved report if that import had finished this token, and `None` if the token must be imported.
+/// Fails if the token's cluster already exists, unless an interrupted import has left it behind.
 pub(super) fn check_existing(
     home: &Home,
     status: &Status,
@@ -159,6 +162,7 @@ pub(super) fn check_existing(
         && saved.crypto_users.contains(&crypto_user(source))
         && let Some(report) = journal.finished_report(source, cluster)
     {
+        // The result isn't needed. This call fails if `--so-pin` differs from the saved officer password.
         choose_officer(home, source, Some(cluster), Some(saved))?;
         return Ok(Some(report));
     }
@@ -178,19 +182,21 @@ fn is_unfinished(
         return Ok(false);
     }
 
-    // An import that was interrupted before it created the marker leaves an empty cluster.
+    // An import that was interrupted before it created the marker leaves an empty cluster. Such a cluster is
+    // recognized by being uninitialized, or by having the token's PIN as its only saved user password.
     if cluster.objects == 0 {
         let secrets = Secrets::load(home)?;
         let users = secrets.get(&cluster.name).map(|saved| saved.crypto_users.as_slice()).unwrap_or_default();
         return Ok(!cluster.initialized || *users == [crypto_user(source)]);
     }
 
-    // Any client can create an object that looks like the marker. Without the journal's confirmation, such an
-    // object would make the import erase the cluster.
+    // Any client can create an object that looks like the marker. So the marker counts only if the journal
+    // has an entry for this cluster. Otherwise, a forged marker would make the import erase the cluster.
     if !journal.has_started(cluster) {
         return Ok(false);
     }
 
+    // The cluster needs a slot in `client.toml` before a session can connect to it.
     client_toml::assign_slot(home, &cluster.name)?;
     let request = Request::Find { template: marker_attributes(), after: None, limit: 1 };
     let found = Session::from_saved_config(home, &cluster.name)?.call(&request)?.into_found()?;

@@ -25,8 +25,8 @@ pub(super) enum Creation {
 
 /// Returns a key's label and reference for use in a message, such as `"web" (0x000000000000002a)`.
 ///
-/// If the label is empty or can't be read, the result is only the reference, because a command shouldn't fail
-/// just for the sake of its message.
+/// If the label is empty or can't be read, the result is only the reference. A command shouldn't fail just
+/// because it can't name the key in a message.
 pub(crate) fn display_name(session: &Session, handle: Handle) -> String {
     let attributes = session.attributes(handle, &[AttributeType::LABEL]).unwrap_or_default();
 
@@ -38,7 +38,7 @@ pub(crate) fn display_name(session: &Session, handle: Handle) -> String {
     }
 }
 
-/// Appends a sentence about a new key, followed by the key's reference, ID and usages.
+/// Appends a line that reports a new key, followed by the key's reference, ID and usages.
 pub(super) fn append_new_key(text: Text, creation: Creation, key: &Value) -> Text {
     let verb = match creation {
         Creation::Generated => "Generated",
@@ -50,10 +50,11 @@ pub(super) fn append_new_key(text: Text, creation: Creation, key: &Value) -> Tex
     let fields = [("key-reference", plain_text(&key["key-reference"])), ("id", id), ("uses", usages(key))];
 
     let text = text.paragraph(format!("{verb} the {}.", title(key))).fields(fields);
-    warn_if_inconsistent(text, key)
+    append_inconsistency_warning(text, key)
 }
 
-/// Appends all attributes of a key, together with its owner, its shares and its quorum values.
+/// Appends all attributes of a key, together with its owner, the users it's shared with, and its quorum
+/// values.
 pub(super) fn append_details(text: Text, key: &Value) -> Text {
     let info = &key["key-info"];
     let fields = [
@@ -76,7 +77,7 @@ pub(super) fn append_details(text: Text, key: &Value) -> Text {
 
     let text = text.paragraph(format!("The {}", title(key)));
     let text = text.wrapped_fields(fields.into_iter().chain(remaining_attributes));
-    warn_if_inconsistent(text, key)
+    append_inconsistency_warning(text, key)
 }
 
 /// Returns a key's class, label and type, such as `private key "web" (rsa)`.
@@ -114,7 +115,8 @@ fn quorum_value(value: &Value) -> String {
     if *value == 0 { String::new() } else { plain_text(value) }
 }
 
-fn warn_if_inconsistent(text: Text, key: &Value) -> Text {
+/// Appends a warning unless all nodes of the cluster have confirmed that they have the key.
+fn append_inconsistency_warning(text: Text, key: &Value) -> Text {
     if key["key-info"]["cluster-coverage"] == INCONSISTENT {
         return text.warning("A node lacks this key or doesn't answer: run `strongroom status`.");
     }

@@ -1,6 +1,7 @@
 //! Warns about keys of other users that have the same label or ID as a key of the logged-in user.
 //!
-//! PKCS#11 clients select keys by label or ID, so such duplicates can make a client use the wrong key.
+//! PKCS#11 clients select keys by label or ID, so such duplicates can make a client use the wrong key. To
+//! limit that risk, the cluster can *hide* the other user's key from the user's searches.
 
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, ObjectInfo, Profile, UserName};
 
@@ -14,8 +15,8 @@ use crate::session::Session;
 /// The maximum number of keys that a message lists.
 const MAX_LISTED_KEYS: usize = 5;
 
-/// Prints a warning that lists the keys which match a filter, but which the cluster hides from the user's
-/// searches. Prints nothing if `hidden` is empty.
+/// Prints a warning that lists the `hidden` keys, which a search has omitted although they match its filter.
+/// Prints nothing if there are none.
 pub(super) fn warn_of_hidden(session: &Session, hidden: &[ObjectInfo]) {
     if hidden.is_empty() {
         return;
@@ -28,8 +29,8 @@ pub(super) fn warn_of_hidden(session: &Session, hidden: &[ObjectInfo]) {
     ));
 }
 
-/// Prints a warning if another user has a public key with the label or the ID of `key`, but from a different
-/// pair. If `key` has just been shared with a `recipient`, only that user's keys are considered.
+/// Prints a warning if another user has a public key that shares its label or ID with `key`, but belongs to a
+/// different pair. If `key` has just been shared with a `recipient`, only that user's keys are considered.
 pub(super) fn warn_of_collisions(session: &Session, key: &ObjectInfo, recipient: Option<&UserName>) {
     match colliding_keys(session, key, recipient) {
         Ok(colliding) if colliding.is_empty() => {}
@@ -43,7 +44,7 @@ pub(super) fn warn_of_collisions(session: &Session, key: &ObjectInfo, recipient:
     }
 }
 
-/// Lists the references of the first few keys. Keys of other users also get their class and their owner.
+/// Lists the references of the first few keys. For another user's key, the class and the owner are added.
 pub(super) fn describe_keys(session: &Session, keys: &[ObjectInfo]) -> String {
     let mut descriptions = Vec::new();
     for key in keys.iter().take(MAX_LISTED_KEYS) {
@@ -62,8 +63,8 @@ pub(super) fn describe_keys(session: &Session, keys: &[ObjectInfo]) -> String {
     descriptions.join(", ")
 }
 
-/// Returns the keys that [`warn_of_collisions`] reports. Only token keys that belong to a pair are checked,
-/// and none with the `cloudhsm` profile.
+/// Returns the keys that [`warn_of_collisions`] reports. The result is empty for secret keys, for session
+/// keys, and with the `cloudhsm` profile.
 fn colliding_keys(
     session: &Session,
     key: &ObjectInfo,

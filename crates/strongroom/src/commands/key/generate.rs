@@ -36,7 +36,7 @@ pub(super) fn run_symmetric(
     let mut template = template.for_session(&session)?.with(A::VALUE_LEN, u64::from(*key_length_bytes));
     id::add_to_generated(&session, &mut [&mut template])?;
 
-    let extras = template::acl_from_args(&session, acl)?;
+    let extras = template::acl_extras_from_args(&session, acl)?;
     let request = Request::GenerateKey { mechanism: Mechanism::plain(mechanism), template };
     let key = session.call_with_extras(None, &extras, &request)?.into_object()?;
     report_new_key(Creation::Generated, &session, &key, &new_key.attributes)
@@ -93,7 +93,7 @@ fn generate_pair(
         public.set(attribute, value);
     }
 
-    let extras = template::acl(
+    let extras = template::acl_extras(
         &session,
         &pair.share_crypto_users,
         pair.manage_private_key_quorum_value.0,

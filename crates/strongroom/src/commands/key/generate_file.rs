@@ -1,4 +1,7 @@
 //! `strongroom key generate-file`, which writes a public key or a reference to a private key as a PEM file.
+//!
+//! A *reference* contains no secret. It looks like a key file to a program, and tells an OpenSSL engine or
+//! provider which key in the cluster to use.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -21,7 +24,7 @@ use crate::tokens::write_new;
 
 /// The PEM label of a SubjectPublicKeyInfo.
 const PUBLIC_KEY_LABEL: &str = "PUBLIC KEY";
-/// The PEM label and the version string of the key files of pkcs11-provider, an OpenSSL provider for PKCS#11.
+/// The PEM label and the version string in the key files of pkcs11-provider, an OpenSSL provider for PKCS#11.
 const URI_LABEL: &str = "PKCS#11 PROVIDER URI";
 const URI_VERSION: &str = "PKCS#11 Provider URI v1.0";
 
@@ -64,7 +67,7 @@ pub(super) fn run(
     Ok(text.with_json(json!({"message": format!("{message}: {}", path.display())})))
 }
 
-/// Returns the content of the file, and the success message for the JSON output.
+/// Returns the PEM label and the DER content of the file, and the success message for the JSON output.
 fn encode_key(
     session: &Session,
     key: &ObjectInfo,
@@ -108,7 +111,7 @@ fn public_key_info(session: &Session, key: &ObjectInfo) -> Result<Vec<u8>, CliEr
         return Err(CliError::new(ErrorCode::Key, message));
     }
 
-    // With the `cloudhsm` profile, keys have no `CKA_PUBLIC_KEY_INFO`.
+    // With the `cloudhsm` profile, keys have no `CKA_PUBLIC_KEY_INFO`, so it's built from other attributes.
     let [info] = read_byte_attributes(session, key, [A::PUBLIC_KEY_INFO])?;
     if info.is_empty() {
         return build_public_key_info(session, key);
@@ -167,11 +170,11 @@ fn pkcs11_uri(session: &Session, key: &ObjectInfo) -> Result<String, CliError> {
     }
 
     let (token_label, serial) = session.label_and_serial()?;
-    let (serial, _) = strongroom_model::split_serial(&serial);
+    let (token_serial, _hsm_serial) = strongroom_model::split_serial(&serial);
     let mut uri = format!(
         "pkcs11:token={};serial={}",
         percent_encoded(token_label.as_bytes()),
-        percent_encoded(serial.as_bytes())
+        percent_encoded(token_serial.as_bytes())
     );
     for (name, value) in [("id", &id), ("object", &label)] {
         if !value.is_empty() {

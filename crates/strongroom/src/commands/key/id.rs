@@ -1,4 +1,4 @@
-//! Gives a `CKA_ID` to new keys for which the user hasn't specified an ID.
+//! Assigns a `CKA_ID` to new keys for which the user hasn't specified an ID.
 //!
 //! PKCS#11 clients select keys by ID, and use the ID to find the public key and the certificate that belong
 //! to a private key. With PKCS#11's default, an empty ID, they could pick the objects of a different pair.
@@ -12,8 +12,8 @@ use crate::attributes::key_id;
 use crate::error::CliError;
 use crate::session::Session;
 
-/// Gives the same ID to all templates that have none. The ID is the one that the user has specified for
-/// either half of a pair, or else a random ID.
+/// Adds the same ID to each template that has none. If the user has specified an ID for one half of a pair,
+/// that ID is used. Otherwise, the ID is random.
 pub(super) fn add_to_generated(session: &Session, templates: &mut [&mut Attributes]) -> Result<(), CliError> {
     if !assigns_ids(session)? {
         return Ok(());
@@ -40,10 +40,10 @@ pub(super) fn add_to_imported(
     Ok(())
 }
 
-/// Sets the ID of a key that has just been unwrapped with `template`.
+/// Assigns an ID to a key that has just been unwrapped with `template`, unless the key already has one.
 ///
-/// The ID can't be part of the template. Before the unwrapping, the command knows neither the public key, nor
-/// whether the unwrapping key's `CKA_UNWRAP_TEMPLATE` supplies an ID.
+/// The ID can't be part of the template. Until the key is unwrapped, the command knows neither the public key
+/// from which to derive the ID, nor whether the unwrapping key's `CKA_UNWRAP_TEMPLATE` supplies an ID.
 pub(super) fn set_on_unwrapped(
     session: &Session,
     template: &Attributes,
@@ -65,7 +65,7 @@ pub(super) fn set_on_unwrapped(
 
     match session.try_call_for_object(key.handle, &request) {
         Ok(_) => Ok(()),
-        // The user has requested an unmodifiable key, so the key stays without an ID.
+        // The user has requested an unmodifiable key. That isn't an error, and the key keeps its empty ID.
         Err(error) if error.code == ReturnCode::ACTION_PROHIBITED => Ok(()),
         Err(error) => {
             let completed_step = format!("the key {} was unwrapped", key.handle.reference());

@@ -1,6 +1,7 @@
 //! `strongroom key import file`, which imports a key together with its public key and its certificates.
 //!
-//! The options describe the equivalent of one entry of a seed file, and the seed [`Loader`] does the import.
+//! A seed file declares the keys that a cluster should have. This command converts its options to one such
+//! declaration, and reuses the seed [`Loader`] for the import.
 
 use serde_json::{Value, json};
 use strongroom_model::{AttributeType as A, ObjectClass, ObjectInfo, Role, hex};
@@ -59,7 +60,8 @@ pub(super) fn run(sessions: &SessionManager, arguments: &ImportFile) -> Result<O
 
 /// Converts the command's options to the declaration of a seed entry.
 fn seed_declaration(arguments: &ImportFile) -> Result<Declaration, CliError> {
-    // Apart from the ID, `--attributes` can set only the flags that a seed file supports.
+    // Apart from the ID, `--attributes` can set only the Boolean attributes (flags) that a seed file
+    // supports.
     let mut flags = attributes::template(&arguments.attributes)?;
     let id = flags.extract(|attribute| attribute == A::ID).bytes(A::ID).map(hex);
     if id.is_some() && arguments.id.is_some() {

@@ -1,7 +1,7 @@
 //! `strongroom key import pem`, which imports a public or a private key from a file.
 //!
-//! A key is normally created from its plaintext attributes. With `--wrapping-filter`, a private key is first
-//! wrapped and then unwrapped by the cluster, which also works where plaintext imports are forbidden.
+//! A key is normally created from its plaintext attributes. With `--wrapping-filter`, a private key is
+//! instead wrapped, and the cluster unwraps it. That also works in clusters that forbid plaintext imports.
 
 use std::path::Path;
 
@@ -44,7 +44,8 @@ pub(super) fn run(
     wrapping_filter: &[String],
 ) -> Result<Output, CliError> {
     let file = read_key_file(path)?;
-    let parsed = parse_key(&file, key_type_class, !wrapping_filter.is_empty())?;
+    let has_wrapping_key = !wrapping_filter.is_empty();
+    let parsed = parse_key(&file, key_type_class, has_wrapping_key)?;
     let ParsedKey { class, key_type, .. } = parsed;
 
     let origin = if parsed.pkcs8_to_wrap.is_some() { KeyOrigin::Unwrap } else { KeyOrigin::Create };
@@ -60,8 +61,8 @@ pub(super) fn run(
     report_new_key(Creation::Imported, &session, &key, &new_key.attributes)
 }
 
-/// Parses the key in `file`. If `--key-type-class` is given, it selects the class, and the type must match
-/// it.
+/// Parses the key in `file`. If `--key-type-class` is given, that option selects the public or the private
+/// key, and the key's type must match the option.
 fn parse_key(
     file: &KeyFile,
     key_type_class: Option<KeyTypeClass>,
@@ -180,7 +181,7 @@ fn wrap_with_aes(session: &Session, key: &ObjectInfo, pkcs8: &Blob) -> Result<(M
 
     match session.call_for_object(key.handle, &Request::Encrypt(operation)) {
         Ok(response) => Ok((mechanism, response.into_bytes()?)),
-        // Some profiles allow AES key wrap only for wrapping keys, not for encrypting data.
+        // Some profiles don't allow this mechanism in an encryption request, so the advice is to use RSA.
         Err(error) if error.has_return_code(ReturnCode::MECHANISM_INVALID) => {
             Err(error.with_advice("Name an RSA private key with unwrap=true in --wrapping-filter"))
         }

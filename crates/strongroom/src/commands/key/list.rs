@@ -21,11 +21,11 @@ pub(super) struct PagingOptions<'a> {
     pub(super) starting_token: Option<&'a str>,
 }
 
-/// The value of `--starting-token`, in both of its interpretations. Which one applies is known only after
-/// connecting, because it depends on whether the cluster imitates cloudhsm-cli.
+/// The value of `--starting-token`, parsed both as a key reference and as an offset. A cluster that imitates
+/// cloudhsm-cli uses offsets, but that is known only after connecting.
 struct StartingToken {
-    /// The reference of the last key on the previous page. Unlike an offset, a reference skips no key if
-    /// other keys are deleted between two pages.
+    /// The reference of the last key on the previous page. Unlike an offset, a reference doesn't cause keys
+    /// to be skipped if other keys are deleted between two pages.
     last_reference: u64,
     /// The number of keys on the previous pages, as in cloudhsm-cli. `None` if the token isn't decimal.
     offset: Option<usize>,
@@ -59,11 +59,15 @@ pub(super) fn run(
     let start = paging.starting_token.map(StartingToken::parse).transpose()?;
 
     let session = sessions.login(access, Role::CryptoUser)?;
+
+    // With this quirk, `--verbose` has no effect for an officer, as in cloudhsm-cli.
     let is_admin = session.require_login()?.role == Role::Admin;
-    let verbose = verbose && !(is_admin && session.has_cli_quirk(Quirk::BriefAdminList)?);
+    let is_brief_only = verbose && is_admin && session.has_cli_quirk(Quirk::BriefAdminList)?;
+    let verbose = verbose && !is_brief_only;
 
     let keys = find(&session, &filter)?;
-    let page = Page::select(&keys, start, paging.page_size(), session.imitates_cloudhsm_cli()?);
+    let uses_offsets = session.imitates_cloudhsm_cli()?;
+    let page = Page::select(&keys, start, paging.page_size(), uses_offsets);
     if is_text {
         return Ok(page.to_text(&session, verbose, empty_message)?.without_json());
     }

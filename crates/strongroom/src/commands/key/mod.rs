@@ -1,7 +1,7 @@
 //! `strongroom key`, which creates, lists, changes, shares, wraps and deletes keys.
 //!
-//! The subcommands print the same JSON as cloudhsm-cli. Most of them have a file of their own. They select
-//! existing keys through `search.rs`, and build new keys from `template.rs`.
+//! The subcommands print the same JSON as cloudhsm-cli. Most subcommands have their own module. They select
+//! existing keys with `search.rs`, and build the attributes of new keys with `template.rs`.
 
 mod describe;
 mod duplicates;
@@ -33,6 +33,13 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, Text, paragraph};
 use crate::session::{Session, SessionManager, node_views};
 
+/// Whether a command grants or revokes another user's access to a key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sharing {
+    Share,
+    Unshare,
+}
+
 /// Runs a subcommand of `key`.
 pub(crate) fn run(
     sessions: &SessionManager,
@@ -60,8 +67,8 @@ pub(crate) fn run(
         KeyCommand::SetAttribute { key, name, value, approval } => {
             set_attribute::run(sessions, key, name, value, approval)
         }
-        KeyCommand::Share(arguments) => set_shared(sessions, arguments, true),
-        KeyCommand::Unshare(arguments) => set_shared(sessions, arguments, false),
+        KeyCommand::Share(arguments) => change_sharing(sessions, arguments, Sharing::Share),
+        KeyCommand::Unshare(arguments) => change_sharing(sessions, arguments, Sharing::Unshare),
         KeyCommand::Wrap(command) => wrap::run(sessions, command),
         KeyCommand::Unwrap(command) => unwrap::run(sessions, command),
         KeyCommand::Replicate { key, clusters } => replicate::run(sessions, key, clusters),
@@ -73,7 +80,7 @@ fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Resu
     let session = sessions.login(access, Role::CryptoUser)?;
     let handle = find_one(&session, &filter, "so none was deleted")?.handle;
 
-    // The label can be read only while the key still exists.
+    // The name for the message is read first, because the label is gone once the key is destroyed.
     let name = display_name(&session, handle);
     session.call_for_object(handle, &Request::Destroy { handle })?.into_done()?;
 
@@ -81,8 +88,13 @@ fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Resu
     Ok(text.with_json(json!({"message": "Key deleted successfully"})))
 }
 
-/// Shares a key with another crypto user, or stops sharing it if `shared` is false.
-fn set_shared(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<Output, CliError> {
+/// Shares a key with another crypto user, or stops sharing it.
+fn change_sharing(
+    sessions: &SessionManager,
+    arguments: &Share,
+    sharing: Sharing,
+) -> Result<Output, CliError> {
+    let shared = sharing == Sharing::Share;
     let Share { key: OneKey { access, filter }, username, role, approval } = arguments;
     if *role != Role::CryptoUser {
         let message = format!("keys can be shared only with crypto users, not with the role {role}");
@@ -128,8 +140,8 @@ fn report_new_key(
     usages::finish_with_warnings(session, text, data, [warning])
 }
 
-/// Reads attributes whose values are byte strings. An attribute that the key doesn't reveal is returned
-/// empty.
+/// Reads attributes whose values are byte strings. The value is empty if the key doesn't have or doesn't
+/// reveal the attribute.
 fn read_byte_attributes<const N: usize>(
     session: &Session,
     key: &ObjectInfo,

@@ -1,6 +1,8 @@
 //! `strongroom key replicate`, which copies a token key to a clone of its cluster.
 //!
-//! The source cluster exports the key encrypted under the masking key, which clones share.
+//! A *clone* is a cluster that was restored from another's backup, or from the same backup. Clones have the
+//! same *masking key*, which encrypts their key material. So the source cluster exports the key encrypted
+//! under its masking key, and the destination can decrypt it.
 
 use serde_json::json;
 use strongroom_model::{Handle, ObjectInfo, Role, UserName};
@@ -15,8 +17,8 @@ use crate::session::{Session, SessionManager, node_views};
 
 /// Copies a key to the destination cluster.
 ///
-/// The output names the users who have access to the copy, because the source can be a restored backup whose
-/// shares have been revoked since.
+/// The output names the users who have access to the copy. The source can be a restored backup, so the copy
+/// may be shared with users whose access has been revoked since that backup.
 pub(super) fn run(
     sessions: &SessionManager,
     OneKey { access, filter }: &OneKey,
@@ -36,7 +38,7 @@ pub(super) fn run(
     let text = paragraph(format!("Replicated the key {}.", display_name(&source, key.handle)));
     let mut data = json!({"message": "Successfully replicated key"});
 
-    // If the source is also the destination, the key is already there.
+    // There is no separate destination if both are the same cluster. The key is then already in place.
     let Some(destination) = destination else { return Ok(text.with_json(data)) };
 
     let original_shares = source.ownership(key.handle)?.acl.share_with;
@@ -78,7 +80,7 @@ fn copy_key(source: &Session, destination: &Session, handle: Handle) -> Result<O
     Ok(destination.call(&Request::InsertMasked { masked })?.into_object()?)
 }
 
-/// Prints warnings about the shares that the copy has kept, and the shares that it has lost.
+/// Prints warnings that name the users with whom the copy is still shared, and those who have lost access.
 fn warn_about_shares(cluster: &str, kept: &[UserName], dropped: &[UserName]) {
     if !kept.is_empty() {
         output::warn(format!(

@@ -36,7 +36,7 @@ pub(crate) fn find_one(
     require_one(session, find(session, filter)?, consequence)
 }
 
-/// Finds a key like [`find_one`], for a command that needs the half of a key pair that has `class`.
+/// Finds a key like [`find_one`], for a command that needs one half of a key pair. `class` selects that half.
 ///
 /// Both halves often have the same label and ID. So if the filter also matches the other half, that half is
 /// ignored, unless the cluster imitates cloudhsm-cli.
@@ -58,8 +58,8 @@ pub(crate) fn find_half(
     for key in keys {
         let is_other_half = match (class, key.class) {
             (ObjectClass::PrivateKey, ObjectClass::PublicKey) => true,
-            // The public key may belong to another user and share only its label with the private key, so
-            // the key material has to be compared.
+            // The public key may belong to another user, and merely have the same label as the private key.
+            // So the private key is ignored only if both really belong to one pair.
             (ObjectClass::PublicKey, ObjectClass::PrivateKey) => is_same_pair(session, &preferred, &key)?,
             _ => false,
         };
@@ -87,7 +87,8 @@ pub(super) fn find_visible(session: &Session, filter: &Filter) -> Result<Vec<Obj
         Ok(session.call(&Request::Find { template, after, limit })?.into_found()?)
     })?;
 
-    // Any node returns all token keys, but a session key is returned only by the node that holds it.
+    // Any node returns all token keys, but a session key is returned only by the node that holds it. So those
+    // nodes are searched too, and the repeated token keys are removed below.
     for node in session.session_object_nodes() {
         keys.extend(collect_keys(filter, |template, after, limit| {
             Ok(session.call_node(node, &Request::Find { template, after, limit })?.into_found()?)
@@ -106,7 +107,7 @@ pub(super) fn find_hidden(session: &Session, filter: &Filter) -> Result<Vec<Obje
     });
 
     match result {
-        // A daemon on another machine can be too old to know this request.
+        // A daemon on another machine can be too old to know this request, which counts as no hidden keys.
         Err(error) if error.has_return_code(ReturnCode::FUNCTION_NOT_SUPPORTED) => Ok(Vec::new()),
         result => result,
     }
@@ -118,8 +119,8 @@ fn collect_keys(
     filter: &Filter,
     read_page: impl Fn(Attributes, Option<Handle>, u32) -> Result<Found, CliError>,
 ) -> Result<Vec<ObjectInfo>, CliError> {
-    // A template can't select a handle. Results are sorted by handle, though, so a page of one object that
-    // starts right before the reference contains the key if it matches.
+    // A template can't select a handle. But results are sorted by handle, so the search requests the first
+    // match after the preceding handle. If the referenced key matches the template, it's that first match.
     if let Some(reference) = filter.reference {
         let previous_handle = Handle(reference.saturating_sub(1));
         let mut keys = read_page(filter.template.clone(), Some(previous_handle), 1)?.objects;

@@ -22,12 +22,13 @@ pub(super) fn run(
     let (attribute, value) = attributes::parse(name, value)?;
     let filter = Filter::parse(filter)?;
 
-    // Only officers can set `trusted`. All other attributes are set by the key's owner.
+    // Only officers can set `trusted`, so that attribute logs in as an officer by default. All other
+    // attributes are set by the key's owner.
     let default_role = if attribute == AttributeType::TRUSTED { Role::Admin } else { Role::CryptoUser };
     let (session, extras) = sessions.login_with_approval(access, default_role, approval)?;
     let key = find_one(&session, &filter, "so none was changed")?;
 
-    // Turning a session key into a token key has a request of its own.
+    // Setting `token=true` on a session key turns it into a token key, which needs a `Persist` request.
     let handle = key.handle;
     let request = if attribute == AttributeType::TOKEN && value == Value::Bool(true) && !key.token {
         Request::Persist { handle }

@@ -1,4 +1,4 @@
-//! Builds the template and the ACL of a new key from command-line options.
+//! Builds the template and the access control list (ACL) of a new key from command-line options.
 //!
 //! The default attributes are cloudhsm-cli's. See the AWS CloudHSM User Guide, "Key attributes for CloudHSM
 //! CLI": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-attributes.html>
@@ -77,7 +77,8 @@ impl Template {
         Ok(Self { attributes, has_explicit_token })
     }
 
-    /// Returns the attributes. Fails if they set `token` explicitly, and a quirk of the cluster forbids that.
+    /// Completes the checks, and returns the attributes. Fails if `--attributes` includes `token`, and the
+    /// cluster imitates cloudhsm-cli in rejecting that.
     pub(super) fn for_session(self, session: &Session) -> Result<Attributes, CliError> {
         if self.has_explicit_token && session.has_cli_quirk(Quirk::NoTokenAttribute)? {
             let hint = Quirk::NoTokenAttribute.hint();
@@ -89,14 +90,14 @@ impl Template {
     }
 }
 
-/// Returns the ACL of a new key like [`acl`], from the options that most commands have.
-pub(super) fn acl_from_args(session: &Session, args: &KeyAclArgs) -> Result<Extras, CliError> {
-    acl(session, &args.share_crypto_users, args.manage_key_quorum_value.0, args.use_key_quorum_value.0)
+/// Returns the request extras like [`acl_extras`], from the options that most commands have.
+pub(super) fn acl_extras_from_args(session: &Session, args: &KeyAclArgs) -> Result<Extras, CliError> {
+    acl_extras(session, &args.share_crypto_users, args.manage_key_quorum_value.0, args.use_key_quorum_value.0)
 }
 
 /// Returns the request extras with the ACL of a new key: the users to share it with, and the quorum values
 /// for managing and for using it.
-pub(super) fn acl(
+pub(super) fn acl_extras(
     session: &Session,
     share_with: &[UserName],
     manage_quorum: Option<u8>,
@@ -106,7 +107,8 @@ pub(super) fn acl(
     let manage_quorum = manage_quorum.unwrap_or(0);
     let use_quorum = use_quorum.unwrap_or(0);
 
-    // cloudhsm-cli's check is made here, because a node can't distinguish an explicit zero from no option.
+    // cloudhsm-cli rejects quorum options unless one of the values is at least 2. The check is made here,
+    // because a node can't distinguish an explicit zero from a missing option.
     if has_quorum_option && manage_quorum.max(use_quorum) <= 1 && session.imitates_cloudhsm_cli()? {
         return Err(CliError::verbatim(KeyAcl::QUORUM_TOO_LOW));
     }
@@ -128,8 +130,8 @@ fn check_not_reserved(explicit: &Attributes, is_session_key: bool) -> Result<(),
     Ok(())
 }
 
-/// Returns cloudhsm-cli's default attributes. An attribute that AWS's table doesn't list for this kind of key
-/// and origin is left out, so the node chooses its value.
+/// Returns cloudhsm-cli's default attributes. If the table in AWS's guide doesn't list an attribute for this
+/// kind of key and origin, the attribute is omitted, and the node chooses its value.
 fn default_attributes(class: ObjectClass, key_type: KeyType, origin: KeyOrigin) -> Attributes {
     let has_encryption_usages = key_type == KeyType::Rsa || origin == KeyOrigin::Generate;
     let disabled: &[A] = match class {

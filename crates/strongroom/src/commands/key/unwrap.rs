@@ -36,7 +36,8 @@ pub(super) fn run(sessions: &SessionManager, command: &UnwrapCommand) -> Result<
     unwrap_key(sessions, arguments, &mechanism, decodings)
 }
 
-/// Unwraps the first of `decodings` that the cluster accepts.
+/// Unwraps a key. `decodings` are the possible contents of the input, such as decoded base64 and raw bytes,
+/// and are tried in turn until the cluster accepts one.
 fn unwrap_key(
     sessions: &SessionManager,
     arguments: &Unwrap,
@@ -57,10 +58,11 @@ fn unwrap_key(
 
     let mut template =
         template.for_session(&session)?.with(A::CLASS, class.to_ck()).with(A::KEY_TYPE, key_type.to_ck());
-    let mut extras = template::acl_from_args(&session, &arguments.acl)?;
+    let mut extras = template::acl_extras_from_args(&session, &arguments.acl)?;
     extras.approvals = session.approval_extras(tokens)?.approvals;
 
-    // A key with a management quorum gets its ID in the template, because setting it later needs approvals.
+    // An ID is normally set after unwrapping, but with a management quorum that change would need approvals.
+    // So such a key gets its ID in the template.
     if extras.acl.manage_quorum > 1 {
         id::add_to_generated(&session, &mut [&mut template])?;
     }
@@ -92,7 +94,7 @@ fn parse_iv(hex: &str) -> Result<Blob, CliError> {
     Ok(iv)
 }
 
-/// Returns the wrapped key from `--data`, or the possible decodings of the file `--data-path`.
+/// Returns the wrapped key from `--data`, or the possible decodings of the file that `--data-path` names.
 fn read_wrapped_key(arguments: &Unwrap) -> Result<Vec<Blob>, CliError> {
     if let Some(text) = &arguments.data {
         let message = "--data isn't base64: give the bytes in a file with --data-path";

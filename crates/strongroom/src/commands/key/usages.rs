@@ -1,6 +1,7 @@
 //! Warns when a new key can't be used for the operations that are typical for its type, such as signing.
 //!
-//! The commands follow cloudhsm-cli's defaults, which leave most keys without any usage.
+//! A *usage* is an attribute that permits one such operation, such as `sign`. The warning is needed because
+//! the commands follow cloudhsm-cli's defaults, which leave most keys without any usage.
 
 use serde_json::{Value, json};
 use strongroom_model::ObjectInfo;
@@ -12,10 +13,10 @@ use crate::output::{Output, Text};
 use crate::session::Session;
 use crate::{attributes, cloudhsm_cli};
 
-/// Returns a warning that names the usages which a new key is missing, and how to enable them.
+/// Returns a warning that names a new key's missing usages, and explains how to enable them.
 ///
-/// `option` is the name of the command's option for attributes, and `option_values` has its values. If they
-/// include any usage attribute, the user has chosen the usages deliberately, and gets no warning.
+/// `option` is the name of the command's option for attributes, and `option_values` has its values. If those
+/// include any usage, the user has chosen the usages deliberately, and there is no warning.
 pub(super) fn missing_usage_warning(
     key: &ObjectInfo,
     option: &str,

@@ -51,12 +51,13 @@ fn wrap_key(sessions: &SessionManager, arguments: &Wrap, mechanism: Mechanism) -
     let request = Request::Wrap { mechanism, wrapping, key: payload };
     let mut wrapped = session.call_with_extras(Some(routing_key), &extras, &request)?.into_bytes()?;
 
-    // The node prepends the IV that it has generated. `aes-gcm` reports the IV separately, whereas
-    // `cloudhsm-aes-gcm` leaves it in the wrapped key.
     let mut data = json!({
         "payload_key_reference": payload.reference(),
         "wrapping_key_reference": wrapping.reference(),
     });
+
+    // The node prepends the IV that it has generated to the wrapped key. For `aes-gcm`, the IV is split off
+    // and reported separately. For `cloudhsm-aes-gcm`, it remains part of the wrapped key.
     if has_separate_iv {
         let (iv, ciphertext) = wrapped.split_at_checked(GCM_IV_LEN).ok_or(UnexpectedResponse)?;
         data["iv"] = hex(iv).into();

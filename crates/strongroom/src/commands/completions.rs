@@ -37,17 +37,18 @@ fn script(shell: Shell) -> String {
 /// Reads a script's query from standard input. The query isn't an argument, because the command line being
 /// completed can contain a password, and other users can see the arguments of a process.
 fn read_query() -> String {
-    // If the read fails, the bytes read so far are completed, which may be an empty line.
+    // A read error is ignored, and the bytes read so far serve as the query.
     let mut query = Vec::new();
     let _ = io::stdin().take(MAX_QUERY_LEN).read_to_end(&mut query);
     String::from_utf8_lossy(&query).into_owned()
 }
 
-/// Returns the response to a query. Users save the scripts, so the format must stay compatible.
+/// Returns the response to a query. Users keep saved copies of the scripts, so the format must stay
+/// compatible.
 ///
-/// A query consists of the command line up to the cursor, a NUL byte and, for bash, the end of the line that
-/// bash will replace with the completion. The response has a line with the kind of completion, followed by a
-/// line for each candidate.
+/// A query starts with the command line up to the cursor. A NUL byte follows and, for bash, the suffix of
+/// that line that bash will replace with the completion. The response has a line with the kind of completion,
+/// followed by a line for each candidate.
 fn respond(shell: Shell, query: &str) -> String {
     let (typed, replaced) = query.split_once('\0').unwrap_or((query, ""));
     let line = Line::parse(typed).expanded();
@@ -79,8 +80,10 @@ fn format_candidate(shell: Shell, candidate: Candidate, kept: &Line) -> Option<S
     let Candidate { text, description } = candidate;
 
     match shell {
-        // Unlike zsh and fish, bash inserts a completion without quoting it.
+        // Unlike zsh and fish, bash inserts a completion verbatim, so the text is quoted here. The start of
+        // the word that bash keeps is removed first.
         Shell::Bash => kept.quoted(text.strip_prefix(&kept.partial)?),
+        // zsh separates a candidate from its description with a colon, so colons in the text are escaped.
         Shell::Zsh => {
             let text = text.replace('\\', "\\\\").replace(':', "\\:");
             let description = description.replace('\\', "\\\\");

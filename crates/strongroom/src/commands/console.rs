@@ -26,7 +26,8 @@ pub(crate) fn run(arguments: &args::Console) -> Result<Output, CliError> {
         return Ok(text.with_json(json!({ "url": null })));
     }
 
-    let url = url(&start(&home, Some(arguments.listen), None)?);
+    let status = start(&home, Some(arguments.listen), None)?;
+    let url = url(&status);
     let text = paragraph("The console is running. Open this address in a browser:")
         .copyable(url.as_str().unwrap_or_default());
     Ok(text.with_json(json!({ "url": url })))
@@ -55,7 +56,8 @@ pub(super) fn start(
     let console_address = status.console.as_ref().map(|(address, _)| *address);
     check_address("the console", console, console_address, home)?;
 
-    // `--metrics` without a value yields the default address, and accepts a running server at any address.
+    // `--metrics` without a value yields the default address. The user hasn't chosen that address, so it
+    // isn't checked, and a running server at any address is accepted.
     let explicit_metrics = metrics.filter(|address| address.to_string() != METRICS_ADDRESS);
     check_address("the server for metrics", explicit_metrics, status.metrics, home)?;
     Ok(status)

@@ -16,7 +16,8 @@ pub(crate) fn run(option: &HomeOption) -> Result<Output, CliError> {
     let message = if !was_running {
         format!("No daemon runs in {}.", path.display())
     } else if strongroom_softhsm_files::homes::is_home(path) {
-        // In SoftHSM mode, each token has a home directory and a daemon of its own.
+        // In SoftHSM mode, each token has its own home directory and daemon, so the message refers to the
+        // token.
         "Stopped the token's daemon. Its keys stay.".to_owned()
     } else {
         format!("Stopped the daemon. Its clusters and keys stay in {}.", path.display())

@@ -28,22 +28,21 @@ pub(crate) fn run(arguments: &Interactive, printer: Printer) -> Result<Output, C
     let mut lines = Lines::new(&grammar)?;
     let sessions = SessionManager::interactive();
     if is_cloudhsm_cli {
-        // AWS's cloudhsm-cli connects before it shows the prompt. Its exit code reports only whether the
-        // connection succeeded, and ignores failed commands.
+        // Like AWS's cloudhsm-cli, the shell connects before it shows the prompt, and fails if it can't.
         sessions.connect(&arguments.selector)?;
     }
 
-    let mut success = true;
+    let mut all_succeeded = true;
     while let Some(line) = lines.next(prompt)? {
         if line.trim().is_empty() || line.trim_start().starts_with('#') {
             continue;
         }
 
         let is_typed = lines.is_terminal();
-        success &= match split(&line) {
+        all_succeeded &= match split(&line) {
             Ok(words) => {
-                // A password on the next line is read ahead. If the command failed before reading it, the
-                // password would be parsed as the next command.
+                // In a script, a password on the next line is read ahead. Otherwise, if the command failed
+                // before reading it, the password would be parsed as the next command.
                 if !is_typed && reads_password_line(&words) {
                     password::set_pending_line(Some(password::next_line()?));
                 }
@@ -60,12 +59,13 @@ pub(crate) fn run(arguments: &Interactive, printer: Printer) -> Result<Output, C
         };
         password::set_pending_line(None);
 
-        // Under root, the command may have switched to the owner of a home directory. The history file
-        // belongs to root, and the next command may use a different home directory.
+        // When run as root, the command may have switched to the owner of a home directory. The shell becomes
+        // root again, because the history file belongs to root, and the next command may use another home.
         privileges::leave();
     }
 
-    Ok(Output::InteractiveEnded { success: success || is_cloudhsm_cli })
+    // The exit code of AWS's cloudhsm-cli reports only whether it could connect, and ignores failed commands.
+    Ok(Output::InteractiveEnded { success: all_succeeded || is_cloudhsm_cli })
 }
 
 /// Handles a line for which clap has returned an error, which includes requests for help. Returns true if the
@@ -80,8 +80,8 @@ fn print_help_or_error(
         return printer.print(Ok(Output::Text(error.render().to_string())));
     }
 
-    // Scripts compare this message, so `[OPTIONS]` is removed from the usage of `quit` and of command groups.
-    // Their only options are `--json` and `--human`.
+    // clap adds `[OPTIONS]` to the usage of `quit` and of command groups, whose only options are `--json` and
+    // `--human`. It's removed, because scripts compare this message with a fixed text.
     let message =
         error.to_string().replace("[OPTIONS] <COMMAND>", "<COMMAND>").replace("quit [OPTIONS]", "quit");
 

@@ -1,7 +1,9 @@
-//! Implements the [`Host`] of `crates/explore-runner`, which creates a cluster for each run of the explored
-//! command. The clusters are created by the same code as those of `strongroom up` and `strongroom run`.
+//! Implements the [`Host`] trait, through which `crates/explore-runner` gets its clusters.
+//!
+//! An exploration executes the user's command many times with different faults. Each execution is a *run*,
+//! and gets its own copy of a cluster. A *job* is a worker that performs one run at a time. The cluster is
+//! created by the same code as those of `strongroom up` and `strongroom run`.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Child;
 
@@ -13,6 +15,7 @@ use strongroom_explore_runner::{Environment, Host, RunnerError, TokenDaemon};
 use strongroom_softhsm_files::TokenDirectory;
 use strongroom_wire::token_gate::RUN_VARIABLE;
 
+use crate::commands::console::ANY_LOOPBACK_PORT;
 use crate::commands::run::kit_clusters::{ClusterOptions, KitClusters};
 use crate::commands::run::kms_seed::SeedFile;
 use crate::commands::softhsm::homes;
@@ -27,12 +30,17 @@ use crate::seed::Seed;
 pub(super) struct ClusterHost {
     /// The path of the PKCS#11 module.
     pub(super) module: PathBuf,
+    /// The tokens and keys to create.
     pub(super) seed: Seed,
     /// The values of `--client`, which are written to `client.toml`.
     pub(super) client_options: Vec<(String, Setting)>,
+    /// Whether the command's environment is set up for OpenSSL (`--openssl`).
     pub(super) openssl: bool,
+    /// Whether the command's environment has the login for the Java provider (`--jce`).
     pub(super) jce: bool,
+    /// Whether the daemon serves the AWS APIs (`--aws`).
     pub(super) aws: bool,
+    /// The KMS keys to create (`--kms-seed`).
     pub(super) kms_seed: Option<SeedFile>,
 }
 
@@ -45,7 +53,7 @@ fn launch_daemon(home: &Home, serves_aws: bool, is_temporary: bool) -> Result<(C
     let mut options = StartOptions::default();
     if serves_aws {
         // Jobs run in parallel, so each daemon lets the system choose a free port.
-        options.aws = Some(Some(SocketAddr::from(([127, 0, 0, 1], 0))));
+        options.aws = Some(Some(ANY_LOOPBACK_PORT));
     }
     Ok(daemon::launch(home, options, is_temporary)?)
 }
@@ -67,9 +75,11 @@ impl ClusterHost {
             variables.extend(run::jce_login_variables(description));
         }
 
+        // If the command uses SoftHSM tokens, their daemons read these options from the run directory.
+        let has_client_options = !self.client_options.is_empty();
         let token_options = Options {
             is_of_explore: true,
-            ..Options::for_cluster(self.seed.first(), home, !self.client_options.is_empty())
+            ..Options::for_cluster(self.seed.first(), home, has_client_options)
         };
         let run_directory = RunDirectory::create(home, &token_options)?;
 
@@ -93,7 +103,8 @@ impl Host for ClusterHost {
     fn prepare_home(&self, home: &Home) -> Result<(), RunnerError> {
         daemon::configure_fast_password_hashes(home)?;
         if self.aws {
-            run::aws_settings::configure(home, false, &self.seed.first().quirks, self.kms_seed.as_ref())?;
+            let https = false;
+            run::aws_settings::configure(home, https, &self.seed.first().quirks, self.kms_seed.as_ref())?;
         }
         Ok(())
     }
@@ -129,6 +140,7 @@ impl Host for ClusterHost {
             descriptions.push(description);
         }
 
+        // As in `create_cluster`, the environment describes the first token.
         self.environment(home, directory, &descriptions[0])
     }
 
@@ -158,6 +170,7 @@ impl Host for ClusterHost {
         let options = ClusterOptions::new(self.seed.first(), &self.client_options);
         let mut warnings =
             Vec::from_iter(KitClusters::read(&run_directory).missing_options_warning(&options));
+        // Each report comes from the daemon of a SoftHSM token that the command has used.
         if !run_directory.reports().is_empty() {
             warnings.extend(ignored_options_warning(cluster.profile, cluster.nodes.len()));
         }
@@ -174,7 +187,8 @@ fn find_run_directory(environment: &Environment) -> Option<RunDirectory> {
 }
 
 fn token_daemon(report: Report) -> TokenDaemon {
-    // The daemon of a SoftHSM token adds the status of its fault plan to the report when it exits.
+    // The daemon of a SoftHSM token adds the status of its fault plan to its report when it exits. So a
+    // report with that status belongs to a daemon that is no longer running.
     let has_exited = report.plan.is_some();
     let home = if has_exited { None } else { Some(Home::new(report.home)) };
     TokenDaemon { directory: report.directory.into(), home }

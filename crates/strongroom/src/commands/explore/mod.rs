@@ -1,5 +1,8 @@
 //! `strongroom explore`: converts the command line into options for `crates/explore-runner`, and prints the
 //! outcome of the exploration.
+//!
+//! An exploration runs the user's command many times with different injected faults. The problems that it
+//! detects in the command are its *findings*.
 
 mod host;
 pub(super) mod own_clusters;
@@ -26,6 +29,8 @@ use crate::output::{Output, Printer, visible};
 use crate::seed::Seed;
 use crate::system::{files, libraries};
 
+/// The exit code if the exploration can't be carried out, or its outcome can't be printed.
+const EXIT_ERROR: u8 = 1;
 /// The default of `--budget`, the time limit of the whole exploration.
 const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
 /// The default of `--recovery`, the time within which a server must recover from a fault.
@@ -49,17 +54,18 @@ pub(crate) fn run(arguments: Explore, printer: Printer) -> Output {
         Ok(outcome) => print_outcome(outcome, require_complete, printer),
         Err(error) => {
             print_error(error, printer);
-            1
+            EXIT_ERROR
         }
     };
 
+    // If a signal has stopped the exploration, the exit code names the signal, as in a shell.
     match stop_signal {
         Some(signal) => Output::Exit(SIGNAL_EXIT_OFFSET + u8::try_from(signal).unwrap_or_default()),
         None => Output::Exit(exit_code),
     }
 }
 
-/// Prints the outcome and returns the exit code, which is never 0 if printing has failed.
+/// Prints the outcome and returns the exit code. If printing fails, an exit code of 0 becomes [`EXIT_ERROR`].
 fn print_outcome(outcome: Outcome, require_complete: bool, printer: Printer) -> u8 {
     let report_for_stderr = match &outcome {
         Outcome::Explored(report) if !printer.is_text() => Some(text::report_for_stderr(report)),
@@ -69,17 +75,17 @@ fn print_outcome(outcome: Outcome, require_complete: bool, printer: Printer) -> 
     let (output, exit_code) = text::render(outcome, require_complete);
     let is_printed = printer.print(Ok(output));
 
-    // People read the log of a CI job from its end, so the report as text comes after the JSON.
+    // People read the log of a CI job from its end, so the text report is printed after the JSON.
     if let Some(report) = report_for_stderr {
         let _ = io::stderr().write_all(report.as_bytes());
     }
 
-    if is_printed { exit_code } else { exit_code.max(1) }
+    if is_printed { exit_code } else { exit_code.max(EXIT_ERROR) }
 }
 
 fn print_error(error: CliError, printer: Printer) {
-    // With `--human` in a pipe, the printer would print the error as JSON. The error becomes the last
-    // progress line instead.
+    // With `--human` in a pipe, the printer would still format the error as JSON. So in that case, the error
+    // is printed as a progress line on standard error.
     if printer.is_text() && !printer.has_text_errors() {
         print_progress("error", &error.to_string());
     } else {
@@ -135,14 +141,15 @@ impl Invocation {
             return Ok(Self { arguments, command_line, directory, previous: None });
         }
 
-        // The saved command runs in its saved directory. If the results come from another machine, that
-        // directory may not exist, and the current directory is used.
+        // A saved command runs in its saved directory. If the results come from another machine, that
+        // directory may not exist, and the command runs in the current directory instead.
         let previous = PreviousExploration::read(&arguments.out, arguments.replay.as_deref())?;
         if arguments.command.is_empty() && previous.directory.is_dir() {
             directory.clone_from(&previous.directory);
         }
 
-        // A new `--known` is relative to the current directory, and a saved one to `directory`.
+        // A saved `--known` is relative to `directory`, so it's resolved here. A new one takes precedence,
+        // and remains relative to the current directory.
         let (command_line, mut merged) = saved_options::merge(&previous.command_line, &command_line)?;
         merged.known = arguments.known.or(merged.known.map(|file| directory.join(file)));
         Ok(Self { arguments: merged, command_line, directory, previous: Some(previous) })
@@ -174,7 +181,8 @@ impl Invocation {
             quick: arguments.quick,
             fail_on_hints: arguments.fail_on_hints,
             no_stacks: arguments.no_stacks,
-            // With `--listen`, all copies of the cluster bind the same TCP addresses, so only one can run.
+            // With `--listen`, all copies of the cluster would bind the same TCP addresses, so the runs can't
+            // be parallel.
             jobs: if new_cluster.listen { Some(1) } else { arguments.jobs },
             timeout: arguments.timeout,
             in_place: arguments.in_place,
@@ -205,7 +213,7 @@ fn take_fault_plan(options: &mut NewCluster, directory: &Path) -> Result<Option<
     let Some(file) = options.faults.take() else { return Ok(None) };
 
     let plan = FaultPlanFile::read(&directory.join(file))?;
-    for warning in plan.hidden_fault_warnings() {
+    for warning in plan.shadowed_fault_warnings() {
         print_progress("warning", &warning);
     }
     Ok(Some(plan))

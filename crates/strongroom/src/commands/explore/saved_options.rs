@@ -8,7 +8,7 @@ use clap::{Arg, ArgMatches, FromArgMatches};
 use crate::args::{self, Explore};
 use crate::error::{CliError, ErrorCode};
 
-/// The clap IDs of the options that apply to one invocation only, and are never taken from the saved ones.
+/// The clap IDs of the options that apply to one invocation only, and are never taken from the saved options.
 const NOT_INHERITED: [&str; 10] =
     ["list", "replay", "failed", "shard", "require_complete", "out", "html", "junit", "json", "human"];
 
@@ -20,7 +20,8 @@ pub(super) fn merge(saved: &[OsString], given: &[OsString]) -> Result<(Vec<OsStr
     let saved = parse(saved)?;
     let given = parse(given)?;
 
-    // An inherited `--test` runs in place of the explored command, so a new command would have no effect.
+    // `--test` runs in place of the explored command. If it's inherited, a new command would have no effect,
+    // so that combination is rejected.
     let inherits_test = is_passed(&saved, "test") && !is_passed(&given, "test");
     let changes_command =
         is_passed(&given, "command") && !explored_command(&given).eq(explored_command(&saved));
@@ -52,7 +53,8 @@ fn parse(line: &[OsString]) -> Result<ArgMatches, CliError> {
     matches.subcommand_matches("explore").cloned().ok_or_else(|| merge_error("they are for another command"))
 }
 
-/// Returns whether an argument is on the command line, as opposed to being a default or a variable.
+/// Returns whether an argument is on the command line, as opposed to coming from a default or from the
+/// environment.
 fn is_passed(matches: &ArgMatches, id: &str) -> bool {
     matches.try_contains_id(id).is_ok() && matches.value_source(id) == Some(ValueSource::CommandLine)
 }
@@ -61,7 +63,8 @@ fn explored_command(matches: &ArgMatches) -> impl Iterator<Item = OsString> {
     matches.get_raw("command").into_iter().flatten().map(OsString::from)
 }
 
-/// Converts a parsed option back into arguments: `--name` for a flag, or `--name=value` for each value.
+/// Converts a parsed option back into arguments: `--name` for a flag, or `--name=value` for each value. The
+/// result is empty for a positional argument, and for an option that wasn't passed.
 fn option_arguments(option: &Arg, matches: &ArgMatches) -> Vec<OsString> {
     let id = option.get_id().as_str();
     let Some(long_name) = option.get_long() else { return Vec::new() };

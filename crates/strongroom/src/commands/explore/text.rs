@@ -1,4 +1,7 @@
 //! Formats the outcome of `strongroom explore`, and chooses the exit code.
+//!
+//! Each run of the explored command has a fault *plan*. A *finding* is a problem that the runs have exposed
+//! in the command, and a *replay* repeats the run of one finding.
 
 use std::io;
 
@@ -16,6 +19,8 @@ const EXIT_FINDINGS: u8 = 2;
 const EXIT_INCOMPLETE: u8 = 3;
 /// The maximum number of differences that a replay prints.
 const MAX_PRINTED_DIFFERENCES: usize = 20;
+/// The width of the column for the headings of progress messages.
+const HEADING_WIDTH: usize = 12;
 
 const STDOUT_LAYOUT: Layout = |heading, text| wrap_beside_heading(&io::stdout(), heading, text);
 const STDERR_LAYOUT: Layout = |heading, text| wrap_beside_heading(&io::stderr(), heading, text);
@@ -38,7 +43,7 @@ pub(super) fn render(outcome: Outcome, require_complete: bool) -> (Output, u8) {
 
 /// Formats a progress message for standard error, with `heading` in the left column.
 pub(super) fn progress_line(heading: &str, text: &str) -> String {
-    STDERR_LAYOUT(&format!("{heading:12}"), text)
+    STDERR_LAYOUT(&format!("{heading:HEADING_WIDTH$}"), text)
 }
 
 /// Formats the report for standard error, where people can read it while standard output carries the JSON.
@@ -70,7 +75,7 @@ fn render_listing(listing: &Listing) -> Output {
         human_duration(listing.expected_seconds)
     );
 
-    // The empty paragraph separates the table from the progress messages above it.
+    // The output starts with an empty paragraph, which separates the table from the progress messages.
     plans::add_table(paragraph(""), &listing.plans).blank_line().paragraph(total).with_json(json!(listing))
 }
 

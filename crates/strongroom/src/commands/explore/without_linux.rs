@@ -24,17 +24,23 @@ pub(super) mod own_clusters {
     use crate::error::CliError;
 
     /// Does nothing, because there is no exploration that a new cluster could join.
-    pub(crate) fn adopt(_: &Home, _: &str) -> Result<(), CliError> {
+    pub(crate) fn adopt(_home: &Home, _cluster: &str) -> Result<(), CliError> {
         Ok(())
     }
 
     /// Does nothing, because there is no exploration with a fault plan to load.
-    pub(crate) fn load(_: &Path, _: u32, _: &Home, _: &str, _: bool) -> Result<(), CliError> {
+    pub(crate) fn load(
+        _directory: &Path,
+        _number: u32,
+        _home: &Home,
+        _cluster: &str,
+        _with_user_faults: bool,
+    ) -> Result<(), CliError> {
         Ok(())
     }
 
     /// Returns 0, which is never a cluster's number in an exploration.
-    pub(crate) fn next_number(_: &Path) -> Result<u32, CliError> {
+    pub(crate) fn next_number(_directory: &Path) -> Result<u32, CliError> {
         Ok(0)
     }
 }

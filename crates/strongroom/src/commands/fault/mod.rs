@@ -1,4 +1,7 @@
 //! `strongroom fault`: injects faults into nodes, and loads, lists and clears a cluster's fault plan.
+//!
+//! A *fault plan* is a list of simulated failures, and of the calls that they hit. A *nested* plan replaces
+//! the current plan temporarily: `fault clear --nested` resumes the previous plan.
 
 mod nodes;
 mod plan_file;
@@ -75,6 +78,7 @@ fn clear(selection: &ClusterArgs, is_nested: bool) -> Result<Output, CliError> {
     let command = if is_nested { FaultPlanCommand::ClearNested } else { FaultPlanCommand::Clear };
     let (cluster, status) = request_plan(selection, command)?;
 
+    // If the cluster still has a plan, a nested plan was cleared, and the previous plan applies again.
     let remaining = if status.source.is_some() { "its former fault plan again" } else { "no fault plan now" };
     let heading = paragraph(format!("Cluster {cluster} has {remaining}."));
     Ok(describe_all_faults(heading, &status, &NodeFaults::query(selection)))
@@ -89,7 +93,8 @@ fn request_plan(
     target::request(selection, &FaultRequest::Plan(command), ErrorCode::FaultPlan)
 }
 
-/// Appends a table of the plan's faults, and a warning for each of its problems.
+/// Appends a table of the plan's faults, and a warning for each problem that the daemon has found in the
+/// plan.
 fn add_plan(mut text: Text, status: &FaultPlanStatus) -> Text {
     if !status.faults.is_empty() {
         let columns = [Fixed("line"), Wrapped("fault"), Fixed("fired"), Optional("calls")];
@@ -122,7 +127,8 @@ fn change_node(subcommand: &NodeFault) -> Result<Output, CliError> {
     Ok(nodes_output(paragraph(format!("{action} node {node} of cluster {}.", cluster.name)), &cluster))
 }
 
-/// Returns the node that a subcommand selects, the fault to request, and the start of the success message.
+/// Returns the node that a subcommand selects, the fault to request, and the verb phrase that starts the
+/// success message.
 fn resolve_node_fault(subcommand: &NodeFault) -> (&NodeArgs, Fault, &'static str) {
     const CHANGED: &str = "Changed the faults of";
 

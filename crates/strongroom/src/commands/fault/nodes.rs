@@ -11,14 +11,15 @@ use crate::args::ClusterArgs;
 use crate::error::{CliError, ErrorCode};
 use crate::output::Text;
 
-/// The nodes that have faults, and the nodes on other machines, whose faults are unknown here. Holds the
-/// error instead if the daemon couldn't be queried.
+/// The nodes to list: those that have faults, and those on other machines, whose faults the queried daemon
+/// doesn't know. If the query has failed, this holds the error instead.
 pub(super) struct NodeFaults(Result<Vec<NodeStatus>, CliError>);
 
 impl NodeFaults {
     /// Queries the daemon for the faults of the selected cluster's nodes.
     ///
-    /// An error doesn't fail the command, because an older daemon supports fault plans but not this request.
+    /// A failed query doesn't fail the command, because an older daemon may support fault plans but not this
+    /// request.
     pub(super) fn query(selection: &ClusterArgs) -> Self {
         let request = FaultRequest::Plan(FaultPlanCommand::Nodes);
         let response = target::send::<ClusterStatus>(selection, &request, ErrorCode::Node);

@@ -1,4 +1,5 @@
-//! Reads and validates the fault plan that `strongroom fault load` or the option `--faults` names.
+//! Reads and validates the fault plan that `strongroom fault load` or the option `--faults` names. A fault
+//! plan is a text file that lists simulated failures, and the calls that they hit.
 
 use std::io::{self, Read};
 use std::path::Path;
@@ -34,9 +35,9 @@ impl FaultPlanFile {
     /// Checks that all faults of the plan are possible in a cluster that is about to be created.
     pub(crate) fn check_for_new_cluster(&self, cluster: &str, node_count: u16) -> Result<(), CliError> {
         let nodes = (0..node_count).map(NodeId).collect();
-        let inventory =
+        let resources =
             ClusterResources { cluster: cluster.to_owned(), nodes, has_backup: false, uses_disk: true };
-        self.plan.check(&inventory).map_err(|problem| invalid_plan_error(&self.source, &problem))
+        self.plan.check(&resources).map_err(|problem| invalid_plan_error(&self.source, &problem))
     }
 
     /// Returns the content of the file as UTF-8, whatever its encoding is.
@@ -53,7 +54,7 @@ impl FaultPlanFile {
 
     /// Returns a warning for each fault that can't fire because an earlier fault in the plan matches the same
     /// calls. This check works without a daemon.
-    pub(crate) fn hidden_fault_warnings(&self) -> Vec<String> {
+    pub(crate) fn shadowed_fault_warnings(&self) -> Vec<String> {
         self.warnings(&Evaluator::new(self.plan.clone()).problems())
     }
 
@@ -77,8 +78,8 @@ fn invalid_plan_error(source: &str, problem: &InvalidPlan) -> CliError {
     CliError::new(ErrorCode::FaultPlan, format!("{}: {problem}", plan_name(source)))
 }
 
-/// Returns how messages refer to a plan. The test kits pass plans on standard input, and the name `-` would
-/// mean nothing to their users.
+/// Returns the name of a plan for messages. A plan from standard input gets a generic name, because the test
+/// kits pass their plans that way, and `-` would mean nothing to their users.
 fn plan_name(source: &str) -> String {
     if source == "-" { "the fault plan".to_owned() } else { format!("the fault plan {source}") }
 }

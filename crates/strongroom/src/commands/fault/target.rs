@@ -1,8 +1,8 @@
 //! Delivers a fault request to the daemon that runs the selected cluster.
 //!
 //! The request goes to the control socket in the home directory if possible. If the daemon runs on another
-//! machine or as another user, the request goes to the listener that `--remote-faults` has opened, whose
-//! address is derived from the node addresses in the client's configuration.
+//! machine or as another user, the request goes to the listener that `--remote-faults` has opened. That
+//! listener's address is derived from the node addresses in the client's configuration.
 
 use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
@@ -42,7 +42,7 @@ pub(super) struct Response<T> {
 }
 
 /// Sends a request, and returns the name of the selected cluster and the response. Prints a warning if
-/// applications would use a different cluster.
+/// applications would use a different cluster than the selected one.
 ///
 /// If the daemon rejects the request, the error has `rejection_code`.
 pub(super) fn request<T: FromResponse>(
@@ -66,20 +66,24 @@ pub(super) fn send<T: FromResponse>(
 ) -> Result<Response<T>, CliError> {
     let (home, cluster) = match selected_cluster(selection) {
         Ok(local) => local,
+        // An explicit `--home` rules out the listener for remote faults.
         Err(error) if selection.home.home.is_some() => return Err(error),
-        Err(_) => return send_as_client(client_config(selection)?, request, rejection_code),
+        Err(_) => return send_to_listener(client_config(selection)?, request, rejection_code),
     };
 
     match call(&home, request.clone().for_cluster(cluster.clone())) {
+        // No daemon runs in the home directory. The listener is tried only if the configuration places the
+        // cluster elsewhere.
         Err(error @ ControlError::NotRunning { .. }) => match client_config(selection) {
             Ok(config) if !has_node_in(&config, &selection.home.path()) => {
-                send_as_client(config, request, rejection_code)
+                send_to_listener(config, request, rejection_code)
             }
             _ => Err(error.into()),
         },
+        // The daemon runs as another user.
         Err(error @ ControlError::Denied { .. }) => {
             let config = client_config(selection).map_err(|_| error)?;
-            send_as_client(config, request, rejection_code)
+            send_to_listener(config, request, rejection_code)
         }
         result => {
             let content = result.map_err(map_rejection(rejection_code))?;
@@ -102,12 +106,12 @@ fn has_node_in(config: &ClusterConfig, home: &Path) -> bool {
 }
 
 /// Sends a request to the cluster's listener for remote faults.
-fn send_as_client<T: FromResponse>(
+fn send_to_listener<T: FromResponse>(
     config: ClusterConfig,
     request: &FaultRequest,
     rejection_code: ErrorCode,
 ) -> Result<Response<T>, CliError> {
-    let remote_name = name_at_daemon(&config);
+    let remote_name = name_in_daemon(&config);
     let result = connect(&config)?.call(remote_name.as_deref(), request).map_err(|error| {
         let message = format!("the daemon of cluster {} didn't answer: {error}", config.name);
         CliError::new(ErrorCode::Daemon, message)
@@ -130,9 +134,10 @@ fn warn_of_mismatch(config_file: &Path, cluster: &str) {
 
 /// Returns the name that the cluster has in its daemon, which can differ from its name in the configuration.
 ///
-/// A request over TLS includes this name, because the fault port can belong to another cluster at the same
-/// address. Returns `None` if the cluster doesn't use TLS, or if the name can't be determined.
-fn name_at_daemon(config: &ClusterConfig) -> Option<String> {
+/// A request over TLS includes this name, because the fault port may be served for another cluster at the
+/// same address. Returns `None` if the cluster doesn't use TLS, or if the name can't be determined.
+fn name_in_daemon(config: &ClusterConfig) -> Option<String> {
+    // Without TLS, the request goes to the cluster's own socket, and needs no name.
     config.tls.as_ref()?;
     if let Some(cluster_id) = &config.cluster_id {
         return Some(cluster_id.clone());
@@ -183,8 +188,9 @@ fn fault_port() -> Result<u16, CliError> {
 fn fault_endpoint(node: &Endpoint, port: u16) -> Option<Endpoint> {
     match node {
         Endpoint::Unix(node_socket) => {
-            // The configuration can call the cluster anything, but the file name of a node's socket starts
-            // with the name that the daemon uses.
+            // A node's socket is named `CLUSTER-NODE.sock`. The cluster's name is taken from there, because
+            // the configuration can use a different name than the daemon. Only the file name of the fault
+            // socket is needed, so any home directory will do for building it.
             let (cluster, _node) = node_socket.file_name()?.to_str()?.rsplit_once('-')?;
             let fault_socket = Home::new(Path::new("/")).fault_socket(cluster);
             Some(Endpoint::Unix(node_socket.with_file_name(fault_socket.file_name()?)))

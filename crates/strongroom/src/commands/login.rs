@@ -28,7 +28,7 @@ pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Outp
     check_not_logged_in(&session, arguments)?;
 
     let password = read_password(&session, arguments)?;
-    let proof = match &arguments.factor {
+    let signed_challenges = match &arguments.factor {
         None => None,
         Some(SecondFactor::MfaTokenSign { token }) => Some(second_factor::prompt_for_signatures(
             &session,
@@ -39,7 +39,7 @@ pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Outp
         )?),
     };
 
-    match session.log_in(*role, username.clone(), &password.text, proof) {
+    match session.log_in(*role, username.clone(), &password.text, signed_challenges) {
         Ok(()) => {}
         Err(error) if password.is_saved => return Err(session.saved_login_error(error, *role, username)),
         Err(error) => return Err(error.into()),
@@ -68,11 +68,13 @@ pub(crate) fn logout(sessions: &SessionManager, selector: &ClusterSelector) -> R
     Ok(text.with_json("Logout successful".into()))
 }
 
+/// Fails if a user is already logged in. When this program runs as `cloudhsm-cli`, it may first prompt for a
+/// password, which it discards.
 fn check_not_logged_in(session: &Session, arguments: &Login) -> Result<(), CliError> {
     let Some(logged_in) = session.logged_in_user() else { return Ok(()) };
 
-    // cloudhsm-cli prompts for the password before it reports this error. Without the prompt, the password
-    // that a script sends next would be read as a command.
+    // cloudhsm-cli prompts for the password before it reports this error, so this command does too.
+    // Otherwise, the password that a script sends next would be read as a command.
     if cloudhsm_cli::is_invoked() && arguments.password.is_none() {
         password::ask("password")?;
     }
@@ -86,7 +88,7 @@ fn check_not_logged_in(session: &Session, arguments: &Login) -> Result<(), CliEr
     Err(CliError::new(ErrorCode::Login, message))
 }
 
-/// Returns the password from `--password`, or else the saved password, or else prompts for the password.
+/// Returns the first available password: the one from `--password`, the saved one, or one from a prompt.
 fn read_password(session: &Session, arguments: &Login) -> Result<LoginPassword, CliError> {
     if let Some(option) = &arguments.password {
         return Ok(LoginPassword { text: option.read()?, is_saved: false });
@@ -97,7 +99,7 @@ fn read_password(session: &Session, arguments: &Login) -> Result<LoginPassword, 
     Ok(LoginPassword { text: password::ask("password")?, is_saved: false })
 }
 
-/// Returns the user's password from `secrets.json`, which has the passwords of the users that `up` created.
+/// Looks up the user's password in `secrets.json`, where `up` saves the passwords of the users it creates.
 fn saved_password(session: &Session, arguments: &Login) -> Result<Option<Zeroizing<String>>, CliError> {
     let mut secrets = Secrets::load_if_readable(session.home())?;
     let saved = secrets.user_mut(session.cluster(), arguments.role, &arguments.username);

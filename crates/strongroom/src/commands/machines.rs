@@ -1,5 +1,8 @@
-//! `strongroom invite`, `join` and `store`, which manage installations that span several machines, and the
-//! stores in which clusters keep their state.
+//! `strongroom invite`, `join` and `store`, which manage installations and their stores.
+//!
+//! An *installation* consists of the clusters, AWS APIs and files of one home directory, or of several
+//! machines that share them through etcd. A *store* is the database in which a cluster or an AWS API keeps
+//! its state, either in the home directory or in etcd.
 
 use std::path::Path;
 use std::slice;
@@ -70,7 +73,8 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
     })
 }
 
-/// Adds `--nodes` nodes on this machine to each cluster, except for the clusters that an AWS API manages.
+/// Adds as many local nodes to each cluster as `--nodes` specifies. Skips the clusters that belong to KMS,
+/// Private CA or the CloudHSM API.
 fn add_local_nodes(home: &Home, status: &Status, arguments: &Join) -> Result<(), CliError> {
     for cluster in &status.clusters {
         if is_service_cluster(&cluster.name) || is_managed_cluster(&cluster.name) {
@@ -128,7 +132,8 @@ fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {
     Ok(text.with_json(status::cluster_json(&cluster)))
 }
 
-/// Makes the daemon accept a store that is older than the last acknowledged state, or the loss of files.
+/// Runs `store accept`, with which the user accepts a loss of data: either files are missing, or a store is
+/// older than the last change that this machine has acknowledged.
 fn accept_store(arguments: &AcceptStore) -> Result<Output, CliError> {
     let home = super::enter_home(&arguments.home)?;
     if arguments.files {
@@ -138,12 +143,12 @@ fn accept_store(arguments: &AcceptStore) -> Result<Output, CliError> {
         return accept_in_home(&home, Part::Api(api), "api", api.name());
     }
 
-    // Restoring a snapshot of etcd rolls back all clusters at once, so without `--cluster`, a stopped machine
-    // accepts them all.
+    // Restoring an etcd snapshot rolls back all clusters at once. So if this machine uses etcd and its daemon
+    // is stopped, the command applies to all clusters unless `--cluster` selects one.
     let status = daemon::status(&home)?;
     if arguments.cluster.is_none() && status.is_none() && home.store_settings().exists() {
-        // There may be no default cluster: a machine whose daemon was rejected during `join` has no
-        // `client.toml` yet.
+        // Failing to find a default cluster isn't an error here: a machine whose daemon was rejected during
+        // `join` has no `client.toml` yet.
         let default_cluster = node::select(&arguments.home, None).ok().map(|(_, cluster)| cluster);
         return accept_in_etcd(&home, default_cluster.as_deref(), &acknowledged_clusters(&home));
     }
@@ -165,18 +170,18 @@ fn accept_lost_files(home: &Home) -> Result<Output, CliError> {
     Ok(paragraph(format!("{message}.")).with_json(json!({ "message": message })))
 }
 
-/// Has the running daemon accept the store of `part`. The JSON output identifies the part with a member whose
-/// key is `member` and whose value is `name`.
-fn accept_in_home(home: &Home, part: Part, member: &str, name: &str) -> Result<Output, CliError> {
+/// Tells the running daemon to accept the store of `part`, which is a cluster or an AWS API. The JSON output
+/// includes `name` under the key `json_key`.
+fn accept_in_home(home: &Home, part: Part, json_key: &str, name: &str) -> Result<Output, CliError> {
     let message = format!("the daemon has accepted the store of {part}");
     let text = paragraph(format!("The daemon has accepted the store of {part}."));
 
     call::<()>(home, ControlRequest::AcceptStore(part)).map_err(map_rejection(ErrorCode::Store))?;
-    Ok(text.with_json(json!({ member: name, "message": message })))
+    Ok(text.with_json(json!({ json_key: name, "message": message })))
 }
 
-/// Makes the daemon accept etcd's state of `clusters` at its next start. `selected` is used only in the
-/// output.
+/// Makes the daemon, at its next start, accept the state that etcd holds for `clusters`. `selected` is the
+/// cluster that the JSON output names, and has no other effect.
 fn accept_in_etcd(home: &Home, selected: Option<&str>, clusters: &[String]) -> Result<Output, CliError> {
     accept_older(home, clusters)?;
 

@@ -57,6 +57,7 @@ use crate::system::{libraries, privileges};
 pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer) -> Result<Output, CliError> {
     match command {
         Command::Up(arguments) => up::run(&arguments, printer),
+        // `explore` starts the supervisor of each of its workers with the hidden option `run --supervise`.
         Command::Run(arguments) if arguments.supervise => {
             explore::supervise();
             Ok(Output::Nothing)

@@ -22,6 +22,7 @@ const INCONSISTENCY_WARNING: &str =
 
 /// A trust anchor that at least one node has.
 struct ClusterAnchor {
+    /// The anchor's certificate, and the number that identifies it (its *reference*).
     info: TrustAnchorInfo,
     is_on_all_nodes: bool,
 }
@@ -66,11 +67,12 @@ fn register(
     let request = Request::RegisterTrustAnchor { certificate };
     let registered = session.call_with_extras(None, &extras, &request)?.into_trust_anchors()?;
     let info = registered.into_iter().next().ok_or(UnexpectedResponse)?;
+
     let is_on_all_nodes =
         query_anchors(&session)?.get(&info.reference).is_some_and(|anchor| anchor.is_on_all_nodes);
     let anchor = ClusterAnchor { info, is_on_all_nodes };
 
-    let text = paragraph(format!("Registered the trust anchor {}.", anchor.reference()));
+    let text = paragraph(format!("Registered the trust anchor {}.", anchor.formatted_reference()));
     Ok(anchor.warn_if_inconsistent(text).with_json(json!({"trust_anchor": anchor.to_json()})))
 }
 
@@ -98,7 +100,7 @@ fn list(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output,
     for anchor in anchors.values() {
         text = text
             .blank_line()
-            .paragraph(format!("Trust anchor {}:", anchor.reference()))
+            .paragraph(format!("Trust anchor {}:", anchor.formatted_reference()))
             .copyable(anchor.pem());
         text = anchor.warn_if_inconsistent(text);
     }
@@ -147,6 +149,7 @@ fn query_anchors(session: &Session) -> Result<BTreeMap<u32, ClusterAnchor>, CliE
 
     let mut anchors = BTreeMap::new();
     for info in views.values().flatten().flatten() {
+        // An unreachable node, whose view is `None`, counts as a node without the anchor.
         let is_on_all_nodes =
             views.values().all(|view| view.as_ref().is_some_and(|view| view.contains(info)));
         anchors.insert(info.reference, ClusterAnchor { info: info.clone(), is_on_all_nodes });
@@ -155,7 +158,8 @@ fn query_anchors(session: &Session) -> Result<BTreeMap<u32, ClusterAnchor>, CliE
 }
 
 impl ClusterAnchor {
-    fn reference(&self) -> String {
+    /// Formats the anchor's reference in hexadecimal, such as `0x01`.
+    fn formatted_reference(&self) -> String {
         format!("{:#04x}", self.info.reference)
     }
 
@@ -169,7 +173,7 @@ impl ClusterAnchor {
 
     fn to_json(&self) -> Value {
         json!({
-            "certificate-reference": self.reference(),
+            "certificate-reference": self.formatted_reference(),
             "certificate": self.pem(),
             "cluster-coverage": coverage(self.is_on_all_nodes),
         })

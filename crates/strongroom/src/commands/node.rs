@@ -67,13 +67,13 @@ fn update_client_toml(home: &Home, cluster: &ClusterStatus) -> Result<(), CliErr
     result.map_err(|error| error.after_success(&format!("the nodes of {} were changed", cluster.name)))
 }
 
-/// Returns the home directory and the name of the cluster that `--home` and `--cluster` select.
+/// Calls [`select`] with the values of `--home` and `--cluster`.
 pub(super) fn selected_cluster(selection: &ClusterArgs) -> Result<(Home, String), CliError> {
     select(&selection.home, selection.cluster.as_deref())
 }
 
-/// Enters a home directory, and returns it together with a cluster's name. Without an explicit `cluster`, the
-/// name comes from `client.toml`.
+/// Enters a home directory (see [`enter_home`](super::enter_home)), and returns it together with the name of
+/// the selected cluster. If `cluster` is `None`, `client.toml` determines the cluster.
 pub(super) fn select(home: &HomeOption, cluster: Option<&str>) -> Result<(Home, String), CliError> {
     let home = super::enter_home(home)?;
     if let Some(cluster) = cluster {
@@ -118,8 +118,8 @@ pub(super) fn node_json(node: &NodeStatus) -> Value {
     })
 }
 
-/// Appends a table with a row for each node. The columns for the machine and the TCP address appear only if
-/// some node is on another machine, or has an address.
+/// Appends a table with a row for each node. The `machine` column appears only if a node is on another
+/// machine, and the `address` column only if a node has a TCP address.
 pub(super) fn append_table(text: Text, cluster: &ClusterStatus) -> Text {
     let has_machine_column = cluster.nodes.iter().any(|node| node.machine.is_some());
     let has_address_column = cluster.nodes.iter().any(|node| node.address.is_some());
@@ -133,10 +133,13 @@ pub(super) fn append_table(text: Text, cluster: &ClusterStatus) -> Text {
     }
     columns.extend(["connections", "requests", "revision", "socket"].map(Optional));
 
-    text.table(&columns, cluster.nodes.iter().map(|node| row(node, has_machine_column, has_address_column)))
+    text.table(
+        &columns,
+        cluster.nodes.iter().map(|node| node_row(node, has_machine_column, has_address_column)),
+    )
 }
 
-fn row(node: &NodeStatus, has_machine_column: bool, has_address_column: bool) -> Row {
+fn node_row(node: &NodeStatus, has_machine_column: bool, has_address_column: bool) -> Row {
     let faults = describe_faults(node);
     let has_faults = !faults.is_empty();
 
@@ -159,7 +162,8 @@ fn local_cells(node: &NodeStatus) -> [String; 4] {
         return Default::default();
     }
 
-    // All sockets are in the same directory, and their full paths would make the table too wide.
+    // Only the socket's file name is shown. All sockets are in the same directory, and their full paths would
+    // make the table too wide.
     let socket = node.socket.file_name().unwrap_or_default().display().to_string();
     [node.connections.to_string(), node.requests.to_string(), node.revision.to_string(), socket]
 }
@@ -171,7 +175,7 @@ pub(super) fn describe_faults(node: &NodeStatus) -> String {
         return node.faults.join(", ");
     }
 
-    // Other machines don't report the faults of their nodes, so the state can be the only sign of a problem.
+    // Other machines don't report their nodes' injected faults, so fall back to describing the node's state.
     match node.state {
         NodeState::Stopped | NodeState::Disconnected => "doesn't get the cluster's changes".to_owned(),
         NodeState::Running if node.stale_records > 0 => "has outdated users or policies".to_owned(),

@@ -1,5 +1,8 @@
 //! `strongroom quorum`, which manages quorum tokens, quorum values and approval keys.
 //!
+//! A *quorum token* is a file that approvers sign to allow one operation of one user. A *service* is a group
+//! of operations, and its *quorum value* is the number of approvals that those operations need.
+//!
 //! The subcommands of `quorum token-sign` follow cloudhsm-cli, and print the same JSON. `request`, `approve`
 //! and `register` are Strongroom's own subcommands, which don't need interactive mode.
 
@@ -55,7 +58,7 @@ fn run_token_sign(sessions: &SessionManager, command: &TokenSignCommand) -> Resu
         }
         TokenSignCommand::Sign(arguments) => sign_token::run(arguments),
         TokenSignCommand::List { access } => list_tokens(sessions, access),
-        TokenSignCommand::Delete { access, scope } => delete_tokens(sessions, access, *scope == Scope::All),
+        TokenSignCommand::Delete { access, scope } => delete_tokens(sessions, access, scope),
         TokenSignCommand::ListQuorumValues { selector } => list_values(sessions, selector),
         TokenSignCommand::ListTimeouts { selector } => list_timeouts(sessions, selector),
         TokenSignCommand::SetQuorumValue { access, service, value, approval } => {
@@ -83,9 +86,10 @@ fn request_token(
 ) -> Result<Output, CliError> {
     check_does_not_exist(path)?;
     let session = sessions.login(access, service.approvers())?;
-    let key = protected_key(&session, service, filter)?;
+    let key = find_protected_key(&session, service, filter)?;
     let requirement = session.quorum_requirement(service, key)?;
-    let commands = session.approval_commands(path, requirement, &BTreeSet::new())?;
+    let approvers_so_far = BTreeSet::new();
+    let commands = session.approval_commands(path, requirement, &approvers_so_far)?;
 
     let token = session.call(&Request::DetachedQuorumToken { service, key })?.into_bytes()?;
     write_token(path, &token, key.map(|key| (service, key)))?;
@@ -112,7 +116,7 @@ fn generate_token(
         return Err(not_interactive_error(purpose, path));
     }
 
-    let (next_step, option) = match purpose {
+    let (next_step, approver_option) = match purpose {
         Purpose::Registration => {
             let session = sessions.login(access, Role::Admin)?;
             let login = session.require_login()?;
@@ -123,7 +127,7 @@ fn generate_token(
         }
         Purpose::Service(service) => {
             let session = sessions.login(access, service.approvers())?;
-            let key = protected_key(&session, service, filter)?;
+            let key = find_protected_key(&session, service, filter)?;
             let token = session.call(&Request::QuorumToken { service, key })?.into_bytes()?;
             write_token(path, &token, key.map(|key| (service, key)))?;
             ("Each approver signs it", " --approver NAME")
@@ -134,7 +138,8 @@ fn generate_token(
         "Wrote the token to {}. {next_step}, here or with `strongroom` on any machine:",
         path.display()
     ));
-    let command = format!("  quorum token-sign sign --token {} --private-key FILE{option}", quoted(path));
+    let command =
+        format!("  quorum token-sign sign --token {} --private-key FILE{approver_option}", quoted(path));
     Ok(text.copyable(command).with_json(json!({"path": path})))
 }
 
@@ -146,8 +151,8 @@ fn check_does_not_exist(path: &Path) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Returns the error for `quorum token-sign generate` outside interactive mode, with a hint at the subcommand
-/// that works there.
+/// Returns the error for `quorum token-sign generate` outside interactive mode. Its hint names the equivalent
+/// subcommand that works as a single command.
 fn not_interactive_error(purpose: Purpose, path: &Path) -> CliError {
     let message = format!(
         "a quorum token ends with the login that generated it, so a single command can't use one: run \
@@ -160,9 +165,13 @@ fn not_interactive_error(purpose: Purpose, path: &Path) -> CliError {
     CliError::new(ErrorCode::Interactive, message).with_hint(hint)
 }
 
-/// Returns the key for which a token is requested, or `None` if the service isn't about keys. `filter` is
-/// required in the first case, and forbidden in the second.
-fn protected_key(session: &Session, service: Service, filter: &[String]) -> Result<Option<Handle>, CliError> {
+/// Finds the key that a token will be valid for. A service that applies to a single key requires `filter`.
+/// Any other service forbids `filter`, and the result is then `None`.
+fn find_protected_key(
+    session: &Session,
+    service: Service,
+    filter: &[String],
+) -> Result<Option<Handle>, CliError> {
     if !service.is_for_a_key() {
         if filter.is_empty() {
             return Ok(None);
@@ -176,17 +185,19 @@ fn protected_key(session: &Session, service: Service, filter: &[String]) -> Resu
         return Err(CliError::new(ErrorCode::Usage, message));
     }
 
-    let key = find_half(session, &Filter::parse(filter)?, ObjectClass::PrivateKey, "so there is no token")?;
+    let error_suffix = "so there is no token";
+    let key = find_half(session, &Filter::parse(filter)?, ObjectClass::PrivateKey, error_suffix)?;
     Ok(Some(key.handle))
 }
 
 /// Deletes the quorum tokens of all users, or only those of the logged-in user.
-fn delete_tokens(sessions: &SessionManager, access: &Access, all: bool) -> Result<Output, CliError> {
+fn delete_tokens(sessions: &SessionManager, access: &Access, scope: &Scope) -> Result<Output, CliError> {
+    let all = *scope == Scope::All;
     let session = sessions.login(access, Role::Admin)?;
     session.execute(&Extras::default(), &Request::DeleteQuorumTokens { all })?;
 
-    let scope = if all { "all" } else { "your" };
-    let text = paragraph(format!("Deleted {scope} quorum tokens {}.", session.describe_login()));
+    let whose = if all { "all" } else { "your" };
+    let text = paragraph(format!("Deleted {whose} quorum tokens {}.", session.describe_login()));
     Ok(text.with_json("Deletion of quorum token(s) successful".into()))
 }
 
@@ -194,7 +205,7 @@ fn list_tokens(sessions: &SessionManager, access: &Access) -> Result<Output, Cli
     let session = sessions.login(access, Role::Admin)?;
     let views =
         node_views::query_all_nodes(&session, &Request::ListQuorumTokens, Response::into_quorum_tokens)?;
-    let tokens = merge_tokens(&views);
+    let tokens = tokens_with_coverage(&views);
 
     let columns = [
         Label("username"),
@@ -210,8 +221,9 @@ fn list_tokens(sessions: &SessionManager, access: &Access) -> Result<Output, Cli
     Ok(text.with_json(json!({"tokens": data})))
 }
 
-/// Takes the tokens of the node that has the most, and determines for each token whether all nodes have it.
-fn merge_tokens(views: &NodeViews<Vec<QuorumTokenInfo>>) -> Vec<ListedToken> {
+/// Takes the longest of the nodes' token lists, and determines for each of its tokens whether all nodes have
+/// it. An unreachable node counts as a node without the token.
+fn tokens_with_coverage(views: &NodeViews<Vec<QuorumTokenInfo>>) -> Vec<ListedToken> {
     let Some(longest_list) = views.values().flatten().max_by_key(|tokens| tokens.len()) else {
         return Vec::new();
     };
@@ -287,7 +299,7 @@ fn list_values(sessions: &SessionManager, selector: &ClusterSelector) -> Result<
         "quorum": common_value(&settings, |settings| settings.quorum.into()),
     });
 
-    // cloudhsm-cli shows the service `cluster` only if that service needs a quorum.
+    // Like cloudhsm-cli, show the `cluster` service only if it needs a quorum. A value of 1 means it doesn't.
     let cluster = common_value(&settings, |settings| settings.cluster.into());
     if cluster != 1 {
         values["cluster"] = cluster;

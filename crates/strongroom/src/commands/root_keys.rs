@@ -26,7 +26,7 @@ pub(crate) fn run(command: &RootKeysCommand) -> Result<Output, CliError> {
 
 /// Reads `root.key` and `maker.key` from the directory that a `--keys` option names.
 pub(super) fn read_copies(directory: &Path) -> Result<KeyCopies, CliError> {
-    // The key files have the same names as in a home directory.
+    // This isn't a home directory, but its key files have the same names, so `Home` can build their paths.
     let directory = Home::new(directory);
     Ok(KeyCopies {
         root: files::read_small(&directory.root_key())?,
@@ -34,7 +34,8 @@ pub(super) fn read_copies(directory: &Path) -> Result<KeyCopies, CliError> {
     })
 }
 
-/// Has the daemon replace its root keys with the keys in `key_directory`, or else with random keys.
+/// Tells the daemon to replace its root keys with the keys in `key_directory`, or else with random keys.
+/// `force` abandons another machine's rotation whose keys are lost.
 fn rotate(home: &Home, key_directory: Option<&Path>, force: bool) -> Result<Output, CliError> {
     let request = ControlRequest::RotateRootKeys { keys: key_directory.map(read_copies).transpose()?, force };
     let RotatedKeys { backup, external_source } =
@@ -61,7 +62,7 @@ fn rotate(home: &Home, key_directory: Option<&Path>, force: bool) -> Result<Outp
 
 /// Writes new random root keys to `directory`. Existing keys are never overwritten.
 fn generate(directory: &Path) -> Result<Output, CliError> {
-    // The key files get the same names as in a home directory.
+    // This isn't a home directory, but its key files get the same names, so `Home` can build their paths.
     let directory = Home::new(directory);
     let paths = [directory.root_key(), directory.maker_key()];
     if let Some(path) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {

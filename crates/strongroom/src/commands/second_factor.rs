@@ -1,5 +1,7 @@
 //! The challenge-response exchange in which a user proves possession of a private key. The exchange is used
-//! to log in with a second factor, and to register a key as a second factor or as an approval key.
+//! to log in with a second factor, and to register a key as a second factor or for quorum approvals.
+//!
+//! Each node issues its own challenge, and the user signs all of them.
 
 use std::path::Path;
 
@@ -31,8 +33,8 @@ pub(crate) fn request_challenges(
     Ok(challenges)
 }
 
-/// Writes new challenges to `token_file`, and waits at a prompt until the user has signed them with another
-/// program. Returns the signatures from the file that the user names, which defaults to `token_file`.
+/// Writes new challenges to `token_file`, and waits at a prompt while the user signs them with another
+/// program. Returns the signatures from the file that the user enters, or from `token_file` by default.
 pub(crate) fn prompt_for_signatures(
     session: &Session,
     kind: ChallengeKind,

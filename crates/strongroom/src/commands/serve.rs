@@ -21,8 +21,8 @@ pub(crate) fn run(arguments: Serve) -> Result<Output, CliError> {
     if arguments.background {
         strongroom_os::process::leave_terminal();
 
-        // If a command has started the systemd service, the daemon logs to a file. This line tells a reader
-        // of the service's journal where that file is.
+        // The options variable is set if a command such as `up` has started the daemon as a systemd service.
+        // The daemon then logs to a file, so leave that file's path in the service's journal.
         if env::var_os(daemon::OPTIONS_VARIABLE).is_some() {
             let log = Home::new(arguments.home.path()).log();
             let _ = writeln!(io::stderr(), "a command started this daemon, so it logs to {}", log.display());
@@ -55,6 +55,7 @@ fn credential_from_environment() -> Result<Credential, CliError> {
     };
 
     Ok(Credential {
+        // An access key ID that has the form of an account ID selects that account.
         account: access_key.parse().ok(),
         access_key,
         secret_key: secret_key.into(),
@@ -67,7 +68,7 @@ fn non_empty_variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Reads the daemon's configuration, and returns the source from which the daemon gets its root keys.
+/// Reads the daemon's configuration, and returns the source of the root keys, which encrypt the clusters.
 pub(super) fn key_source(home: &Home) -> Result<KeySource, CliError> {
     strongroom_daemon::key_source(home).map_err(serve_error)
 }

@@ -1,4 +1,5 @@
-//! `strongroom quorum approve` and `quorum token-sign sign`, which add a signature to a token file.
+//! `strongroom quorum approve` and `quorum token-sign sign`, which add a signature to a token file. Such a
+//! file holds either a request for quorum approval, or challenges that prove possession of a key.
 //!
 //! Signing is local, so an approver can run these commands on a machine that can't reach the cluster.
 
@@ -15,6 +16,13 @@ use crate::session::selector;
 use crate::system::privileges;
 use crate::tokens::{SigningKey, TokenFile};
 
+/// What a command has done to a token file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Signed,
+    Unchanged,
+}
+
 /// Runs `quorum token-sign sign`. With `--dry-run`, the command only describes what the token requests.
 pub(super) fn run(arguments: &SignToken) -> Result<Output, CliError> {
     let SignToken { token, private_key, approver, dry_run } = arguments;
@@ -22,7 +30,10 @@ pub(super) fn run(arguments: &SignToken) -> Result<Output, CliError> {
         Some(file) if !dry_run => Some(SigningKey::read(file)?),
         _ => None,
     };
-    sign(token, key.as_ref(), approver.as_ref())
+    match key {
+        Some(key) => sign(token, &key, approver.as_ref()),
+        None => Ok(describe(token, &TokenFile::read(token)?, Outcome::Unchanged)),
+    }
 }
 
 /// Runs `quorum approve`, which signs with the key from `--private-key`, or else with the approval key that
@@ -33,10 +44,10 @@ pub(super) fn approve(arguments: &Approve) -> Result<Output, CliError> {
         None => saved_key(&arguments.selector, &arguments.approver)?,
     };
 
-    // To read a saved key, root has switched to the home directory's owner. The token file belongs to the
-    // caller, though, and must be written with the caller's privileges.
+    // If root has read a saved key, the process has switched to the home directory's owner. Switch back,
+    // because the token file belongs to the caller, and must be written with the caller's privileges.
     privileges::leave();
-    sign(&arguments.token, Some(&key), Some(&arguments.approver))
+    sign(&arguments.token, &key, Some(&arguments.approver))
 }
 
 /// Returns the approver's key from `secrets.json`. Fails if no key is saved, or if the approver has
@@ -65,18 +76,25 @@ fn saved_key(selector: &ClusterSelector, approver: &UserName) -> Result<SigningK
     SigningKey::from_saved(&home, key)
 }
 
-/// Signs the token file at `path`, and describes its request. Without a key, the file is only described.
-fn sign(path: &Path, key: Option<&SigningKey>, approver: Option<&UserName>) -> Result<Output, CliError> {
-    let (file, outcome) = match key {
-        Some(key) => (TokenFile::sign(path, key, approver)?, format!("Signed {}.", path.display())),
-        None => (TokenFile::read(path)?, format!("{} wasn't changed.", path.display())),
+/// Signs the token file at `path`, and describes its request.
+fn sign(path: &Path, key: &SigningKey, approver: Option<&UserName>) -> Result<Output, CliError> {
+    let file = TokenFile::sign(path, key, approver)?;
+    Ok(describe(path, &file, Outcome::Signed))
+}
+
+/// Describes who requests which operation in a token file, and who has signed it.
+fn describe(path: &Path, file: &TokenFile, outcome: Outcome) -> Output {
+    let headline = match outcome {
+        Outcome::Signed => format!("Signed {}.", path.display()),
+        Outcome::Unchanged => format!("{} wasn't changed.", path.display()),
     };
 
+    // The subject names the requester and the operation. A file for a second factor (MFA) has no subject.
     let subject = file.subject();
     let approvers = file.approvers();
     let data = json!({
         "path": path,
-        "signed": key.is_some(),
+        "signed": outcome == Outcome::Signed,
         "service": subject.map_or_else(|| "mfa".to_owned(), |subject| subject.purpose.to_string()),
         "requester": subject.map(|subject| subject.requester.as_str()),
         "key-reference": subject.and_then(|subject| subject.key).map(|key| key.reference()),
@@ -85,20 +103,20 @@ fn sign(path: &Path, key: Option<&SigningKey>, approver: Option<&UserName>) -> R
     });
 
     let Some(subject) = subject else {
-        let text = paragraph(outcome).paragraph(
+        let text = paragraph(headline).paragraph(
             "It has the form of challenges for a second factor, which don't show what they allow. Don't give \
              the signed file to anybody else.",
         );
-        return Ok(text.with_json(data));
+        return text.with_json(data);
     };
 
     let summary =
-        format!("{outcome} It's a request of {} to {}.", subject.requester, subject.describe_operation());
+        format!("{headline} It's a request of {} to {}.", subject.requester, subject.describe_operation());
     let text = paragraph(summary).fields([
         ("service", plain_text(&data["service"])),
         ("key-reference", plain_text(&data["key-reference"])),
         ("generated", format!("{} UTC", format_time(subject.generated))),
         ("signatures", approvers.join(", ")),
     ]);
-    Ok(text.with_json(data))
+    text.with_json(data)
 }

@@ -1,4 +1,7 @@
 //! `strongroom probe compare`: lists the probe's questions that two devices or profiles answer differently.
+//!
+//! A *question* is one experiment that the probe performs on a device, and its *answer* is the result, such
+//! as a return code or a default value. Questions are grouped by [`Subject`], such as "sign ECDSA".
 
 use std::collections::BTreeMap;
 
@@ -11,17 +14,19 @@ use crate::config::twin;
 use crate::error::CliError;
 use crate::output::{Output, Text, paragraph};
 
-/// Without `--all`, the maximum number of lines about calls that only the first device rejects.
+/// The maximum number of lines about calls that only the first device rejects. `--all` lifts this limit and
+/// the next two.
 const MAX_REJECTION_LINES: usize = 50;
-/// Without `--all`, the maximum number of lines for each other kind of difference.
+/// The maximum number of lines for each of the other kinds of difference.
 const MAX_OTHER_LINES: usize = 10;
-/// Without `--all`, the number of subjects or questions after which a list within a line is shortened.
+/// The number of subjects or questions after which a list within a line is shortened.
 const MAX_NAMES: usize = 4;
 
-/// Compares two devices, each of which is a twin's file or a built-in profile. With `shows_all`, the text
-/// isn't shortened. The JSON is always complete.
+/// Compares two devices, each represented by a built-in profile or by a twin file (the saved answers of a
+/// probe). With `shows_all`, the text isn't shortened. The JSON is always complete.
 pub(super) fn run(first: &ProfileArg, second: &ProfileArg, shows_all: bool) -> Result<Output, CliError> {
-    // Both files are loaded before an error is returned, so that the warnings about either are printed.
+    // Load both files before propagating an error, so that an error in the first doesn't suppress the
+    // warnings about the second.
     let [first_answers, second_answers] = [first, second].map(load_answers);
     let comparison = compare(&first_answers?, &second_answers?);
     let differences = &comparison.differences;
@@ -50,7 +55,8 @@ fn load_answers(device: &ProfileArg) -> Result<Answers, CliError> {
     match device {
         ProfileArg::BuiltIn(profile) => Ok(Answers::of_profile(*profile)),
         ProfileArg::Twin(path) => {
-            let twin = twin::load(path, false)?;
+            let weak_defaults = false;
+            let twin = twin::load(path, weak_defaults)?;
             twin::warn_of_ineffective_rules(path, &twin);
             Ok(twin.answers().clone())
         }
@@ -78,7 +84,8 @@ fn add_differences(mut text: Text, differences: &[Difference], shows_all: bool) 
     let mut differences: Vec<_> = differences.iter().collect();
     differences.sort_by_key(|difference| rank(difference));
 
-    // The first pass collects the subjects of each question, and the second merges the questions.
+    // First collect, for each question, the subjects that have the same outcome. Then merge the questions
+    // that have the same outcome and subjects into one line.
     let by_question = group_in_order(differences.into_iter().map(|difference| {
         let key = (rank(difference), outcome(difference), difference.question.to_string());
         (key, difference.subject.to_string())
@@ -108,9 +115,11 @@ fn shortened_list(names: &[String], max_names: usize) -> String {
     }
 }
 
-/// Returns the sort key of a difference. Differences that break the most applications have the lowest rank.
+/// Returns the sort key of a difference. The differences that break the most applications have the lowest
+/// rank, so they are listed first.
 fn rank(difference: &Difference) -> u8 {
     match (difference.subject, &difference.answers) {
+        // Both devices have the mechanism, and only its details differ. This arm must precede the next one.
         (Subject::Mechanisms, [Answer::Mechanism(_), Answer::Mechanism(_)]) => 6,
         (Subject::Token | Subject::Mechanisms | Subject::Function(_), _) => 0,
         (Subject::Default(..), [Answer::Bool(_), Answer::Bool(_)]) | (Subject::Size(..), _) => 1,
@@ -121,7 +130,7 @@ fn rank(difference: &Difference) -> u8 {
     }
 }
 
-/// Formats the relevant answers: the error of the only device that rejects the call, or else both answers.
+/// Formats a difference's outcome: the error if only one device rejects the call, or else both answers.
 fn outcome(Difference { kind, answers: [first, second], .. }: &Difference) -> String {
     match kind {
         DifferenceKind::OnlyFirstRefuses => first.to_string(),

@@ -1,7 +1,9 @@
-//! `strongroom probe`: examines another vendor's PKCS#11 token, and saves its answers as a twin's file.
+//! `strongroom probe`: examines another vendor's PKCS#11 token, and saves the results in a *twin file*, from
+//! which a cluster can imitate that token.
 //!
-//! `crates/probe` makes the calls, in child processes. This module gets the user's consent and PIN, and saves
-//! the answers as they arrive, so that an interrupted probe can be continued.
+//! Each experiment on the token is called a *question*, and its result is the *answer*. `crates/probe` runs
+//! the experiments in child processes. This module obtains the user's consent and PIN, and saves the answers
+//! as they arrive, so that an interrupted probe can be continued.
 
 mod compare;
 mod pin;
@@ -32,9 +34,10 @@ use crate::system::files;
 /// The argument that makes this program run as a child process of the probe. `main` checks for it before the
 /// command line is parsed, so clap doesn't know it.
 pub(crate) const CHILD_ARGUMENT: &str = "--probe-child";
-/// The default time limit of one question. A smart card can take minutes to generate an RSA key pair.
+/// The default timeout for one question. It's long because a smart card can take minutes to generate an RSA
+/// key pair.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(300);
-/// The default time limit of a call that neither generates a key nor waits for a PIN pad.
+/// The default timeout for a call that neither generates a key nor waits for a PIN pad.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Probes a token, or runs the subcommand `compare`.
@@ -52,11 +55,14 @@ pub(crate) fn run(arguments: &Probe) -> Result<Output, CliError> {
 fn probe(arguments: &Probe, module: &Path, output: &Path) -> Result<Output, CliError> {
     let mut options = probe_options(arguments, module);
 
-    // All objects of the probe have the same random label prefix, which an unfinished file remembers.
     let saved_answers = read_unfinished(output)?;
     let is_continued = saved_answers.is_some();
     let mut answers = saved_answers.unwrap_or_default();
-    let prefix = label_prefix(*answers.unfinished.get_or_insert(u32::from_ne_bytes(random::bytes())));
+
+    // The labels of all objects that the probe creates start with a random run ID. An unfinished file stores
+    // that ID, so a continued probe reuses it.
+    let run_id = *answers.unfinished.get_or_insert(u32::from_ne_bytes(random::bytes()));
+    let prefix = label_prefix(run_id);
 
     let observer = ProbeObserver::new(output)?;
     let token = Supervisor::new(&options, answers.clone(), &observer)
@@ -96,7 +102,7 @@ fn probe(arguments: &Probe, module: &Path, output: &Path) -> Result<Output, CliE
 
     if let Err(error) = &result
         && !is_continued
-        && has_nothing_to_continue(&outcome)
+        && is_file_useless(&outcome)
     {
         // If the file can't be deleted, the next probe continues it like any other unfinished file.
         let _ = fs::remove_file(output);
@@ -126,7 +132,7 @@ fn probe_options(arguments: &Probe, module: &Path) -> Options {
 }
 
 /// Reads the answers that an interrupted probe has saved. Returns `None` if the file is missing or empty, and
-/// fails for any other file, which must not be overwritten.
+/// fails if it's anything other than an unfinished twin file, so that the probe doesn't overwrite it.
 fn read_unfinished(output: &Path) -> Result<Option<Answers>, CliError> {
     let problem = match Answers::read(output) {
         Err(FileError::Io(error)) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -145,7 +151,7 @@ fn read_unfinished(output: &Path) -> Result<Option<Answers>, CliError> {
 
 /// Returns whether the file of a failed probe is useless. A read-only probe can't be continued, and any other
 /// probe needs the file only if it has collected answers or may have left objects on the token.
-fn has_nothing_to_continue(outcome: &Outcome) -> bool {
+fn is_file_useless(outcome: &Outcome) -> bool {
     outcome.is_read_only || (outcome.answers.count() == 0 && outcome.objects_before == outcome.objects_after)
 }
 
@@ -180,8 +186,8 @@ impl Observer for ProbeObserver<'_> {
     fn progress(&self, number: usize, total: usize, name: &str, answers: &Answers) {
         print_line(&format!("{number}/{total}"), name);
 
-        // Answers that can't be saved aren't worth more load on the device, so the probe stops. `probe` then
-        // tries to save them once more, and reports the error.
+        // If the answers can't be saved, further load on the device is pointless, so stop the probe. The
+        // error is dropped here because `probe` saves once more at the end, and reports any failure then.
         if save(self.output, answers).is_err() {
             self.is_interrupted.store(true, Ordering::Relaxed);
         }

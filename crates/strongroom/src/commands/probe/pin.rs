@@ -18,8 +18,8 @@ use crate::system::libraries;
 
 /// The environment variable with the PIN of the probed device.
 const PROBE_PIN_VARIABLE: &str = "STRONGROOM_PROBE_PIN";
-/// The environment variable with which other commands log in to a cluster, as `user:password`. The probe uses
-/// it as a fallback.
+/// The environment variable with which other commands log in to a cluster, as `user:password`. The probe
+/// falls back to this variable if [`PROBE_PIN_VARIABLE`] isn't set.
 const COMMAND_PIN_VARIABLE: &str = "STRONGROOM_PIN";
 /// The other environment variables that can contain a cluster's PIN.
 const CLUSTER_PIN_VARIABLES: [&str; 4] =
@@ -42,16 +42,17 @@ pub(super) enum PinSource {
 }
 
 impl PinSource {
-    /// Chooses the source of the PIN. Fails if a variable has a PIN for a token with a PIN pad.
+    /// Chooses the source of the PIN. Fails if an environment variable supplies a PIN although the token has
+    /// a PIN pad.
     pub(super) fn choose(options: &Options, token: &TokenDescription) -> Result<Self, CliError> {
-        // Other commands accept `STRONGROOM_PIN` only as `user:password`, and there's no way to check whether
-        // some cluster has that user. Any value with a colon is therefore treated as a cluster's PIN, and is
-        // sent only to Strongroom's own module.
-        let command_pin = read_variable(COMMAND_PIN_VARIABLE);
+        // A cluster's PIN must not reach another vendor's module. Such a PIN has the form `user:password`,
+        // but there's no way to check whether some cluster has that user. So any `STRONGROOM_PIN` with a
+        // colon is treated as a cluster's PIN, and is sent only to Strongroom's own module.
+        let command_pin = non_empty_variable(COMMAND_PIN_VARIABLE);
         let ignores_cluster_pin = command_pin.as_ref().is_some_and(|pin| pin.contains(':'))
             && !is_own_module(options.module.as_ref());
 
-        if let Some(pin) = read_variable(PROBE_PIN_VARIABLE) {
+        if let Some(pin) = non_empty_variable(PROBE_PIN_VARIABLE) {
             return Self::from_variable(PROBE_PIN_VARIABLE, pin, token);
         }
         if !ignores_cluster_pin && let Some(pin) = command_pin {
@@ -82,7 +83,7 @@ impl PinSource {
         Ok(Self::Variable { name, pin })
     }
 
-    /// Explains where the PIN comes from, for the plan that the user confirms.
+    /// Explains where the PIN comes from. The user sees this message before confirming the probe.
     pub(super) fn describe(&self) -> String {
         match self {
             Self::NoLogin => format!("It doesn't log in, unless you set {PROBE_PIN_VARIABLE}."),
@@ -97,8 +98,8 @@ impl PinSource {
         }
     }
 
-    /// Returns the PIN, or an empty string if the probe sends none. If the token doesn't accept PINs of that
-    /// length, the user has to confirm the PIN first.
+    /// Returns the PIN, or an empty string if the probe sends none. If the PIN's length is outside the
+    /// token's limits, the user has to confirm that it should be sent anyway.
     pub(super) fn read(self, token: &TokenDescription) -> Result<Zeroizing<String>, CliError> {
         let pin = match self {
             Self::NoLogin | Self::PinPad => return Ok(Zeroizing::default()),
@@ -122,19 +123,20 @@ impl PinSource {
     }
 }
 
-/// Removes all variables that can contain a PIN from a child process that loads another vendor's module.
+/// Removes all variables that can contain a PIN from the environment of `command`, so that the probed module
+/// can't read them.
 pub(super) fn remove_pin_variables(command: &mut Command) {
     for name in [PROBE_PIN_VARIABLE, COMMAND_PIN_VARIABLE].into_iter().chain(CLUSTER_PIN_VARIABLES) {
         command.env_remove(name);
     }
 }
 
-fn read_variable(name: &str) -> Option<Zeroizing<String>> {
+fn non_empty_variable(name: &str) -> Option<Zeroizing<String>> {
     env::var(name).ok().map(Zeroizing::new).filter(|pin| !pin.is_empty())
 }
 
-/// Returns whether a path leads to Strongroom's own module. This compares the paths, because a token can
-/// claim any manufacturer.
+/// Returns whether `module` resolves to Strongroom's own module. This compares paths instead of the token's
+/// manufacturer, because a token can report any manufacturer.
 fn is_own_module(module: &Path) -> bool {
     libraries::find_module().is_ok_and(|own| canonical(module).is_ok_and(|module| module == own))
 }

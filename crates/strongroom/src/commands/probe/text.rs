@@ -12,14 +12,18 @@ use crate::error::CliError;
 use crate::output::{Output, Text, paragraph, visible, wrap_beside_heading};
 use crate::system::files::quoted;
 
+/// The width of the left column in [`print_line`], in characters.
+const HEADING_WIDTH: usize = 11;
+
 /// Prints a message on standard error, with `heading` in the left column. Write errors are ignored, because
 /// the probe's result doesn't depend on these messages.
 pub(super) fn print_line(heading: &str, message: &str) {
-    let line = wrap_beside_heading(&io::stderr(), &format!("{heading:11}"), &visible(message));
+    let line = wrap_beside_heading(&io::stderr(), &format!("{heading:HEADING_WIDTH$}"), &visible(message));
     let _ = io::stderr().write_all(line.as_bytes());
 }
 
-/// Prints what a read-only probe does. If the user hasn't requested that mode, the message gives the reason.
+/// Prints what a read-only probe does. `is_requested` is false if the token has forced that mode, and the
+/// message then explains why.
 pub(super) fn print_read_only_plan(is_requested: bool) {
     let reason = if is_requested { "" } else { ", because the token is write-protected or has one session" };
     print_line(
@@ -29,8 +33,8 @@ pub(super) fn print_read_only_plan(is_requested: bool) {
 }
 
 /// Prints what a full probe does to the token, so that the user can decide whether to allow it.
-pub(super) fn print_plan(options: &Options, label_prefix: &str, saved_answers: usize) {
-    // The calls, objects and keys were counted in recordings of probes against the `standard` profile.
+pub(super) fn print_plan(options: &Options, label_prefix: &str, saved_answer_count: usize) {
+    // These numbers are estimates, taken from recorded probes of a cluster with the `standard` profile.
     let (calls, objects, rsa_keys, slow_duration) = if options.quick {
         ("27,000", "1,300", 80, "15 minutes")
     } else {
@@ -64,8 +68,9 @@ pub(super) fn print_plan(options: &Options, label_prefix: &str, saved_answers: u
     );
     print_line("time", &time);
 
-    if saved_answers > 0 {
-        print_line("continues", &format!("an unfinished file with {}", pluralize(saved_answers, "answer")));
+    if saved_answer_count > 0 {
+        let answers = pluralize(saved_answer_count, "answer");
+        print_line("continues", &format!("an unfinished file with {answers}"));
     }
 }
 
@@ -94,8 +99,9 @@ pub(super) fn describe_outcome(
         return Err(probe_error(message));
     }
 
-    if *is_read_only && let Some(objects) = *objects_before {
-        warn_of_non_empty_token(objects);
+    // A read-only probe has an object count only if it started as a full probe and found the token non-empty.
+    if *is_read_only && let Some(object_count) = *objects_before {
+        warn_of_non_empty_token(object_count);
     }
 
     let mut text = paragraph(format!("Wrote {answer_count} to {}. {token_state}.", output.display()));
@@ -139,11 +145,11 @@ fn describe_token_state(outcome: &Outcome, label_prefix: &str) -> String {
 
 /// Explains why the probe has fallen back to read-only mode. The warning goes to standard error, because
 /// standard output may be JSON that no person reads.
-fn warn_of_non_empty_token(objects: usize) {
+fn warn_of_non_empty_token(object_count: usize) {
     let warning = format!(
         "The token has {}, so the probe has only read its description and its mechanisms. For all answers, \
          use an empty partition, or add --allow-non-empty.",
-        pluralize(objects, "object")
+        pluralize(object_count, "object")
     );
     print_line("read-only", &warning);
 }

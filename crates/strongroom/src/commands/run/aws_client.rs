@@ -20,7 +20,7 @@ const OVERRIDES: [(&str, &str); 7] = [
     ("AWS_USE_FIPS_ENDPOINT", "false"),
 ];
 
-/// The variables that select the region, in order of precedence. Newer SDKs read the first one.
+/// The variables that select the region, in order of precedence. Newer SDKs read `AWS_REGION`.
 const REGION_VARIABLES: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 
 /// The domain suffixes of the real AWS endpoints.
@@ -44,8 +44,9 @@ pub(super) struct AwsClient {
 impl AwsClient {
     /// Builds the settings for the daemon at `endpoint`. The caller writes the profile to `profile_file`.
     ///
-    /// `read_variable` looks up the user's environment, from which three things are kept: the region, an
-    /// access key that selects an account in the daemon, and the endpoints of another AWS emulator.
+    /// `read_variable` looks up a variable in the user's environment. Three things are kept from that
+    /// environment: the region, an access key ID that selects an account in the daemon, and the endpoints of
+    /// another AWS emulator.
     pub(super) fn new(
         endpoint: &str,
         profile_file: &Path,
@@ -75,9 +76,10 @@ impl AwsClient {
             variables.insert(name, inherited(name).unwrap_or_else(|| region.clone()));
         }
 
+        // The generic endpoint and that of STS keep their values if they point at another emulator.
         let mut has_other_endpoint = false;
         for name in ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS"] {
-            let url = other_emulator(name, inherited).unwrap_or_else(|| endpoint.to_owned());
+            let url = other_emulator_url(name, inherited).unwrap_or_else(|| endpoint.to_owned());
             has_other_endpoint |= url != endpoint;
             variables.insert(name, url);
         }
@@ -91,28 +93,29 @@ impl AwsClient {
     }
 }
 
-/// Returns the URL in an endpoint variable if it belongs to another AWS emulator, such as moto.
-fn other_emulator(name: &str, read_variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+/// Returns the URL in the endpoint variable `name` if it points at another AWS emulator, such as moto.
+fn other_emulator_url(name: &str, read_variable: impl Fn(&str) -> Option<String>) -> Option<String> {
     let url = read_variable(name)?;
 
-    // In a nested `strongroom run`, the variable points at the outer run's daemon, which emulates no other
-    // services.
+    // In a nested `strongroom run`, the variable points at the outer run's daemon. That daemon emulates no
+    // additional services, so it doesn't count as another emulator.
     let is_outer_daemon = read_variable("STRONGROOM_HOME").is_some()
         && read_variable("AWS_ENDPOINT_URL_CLOUDHSM_V2").is_some_and(|daemon| daemon == url);
-    if is_outer_daemon || is_at_aws(&url) { None } else { Some(url) }
+    if is_outer_daemon || is_aws_url(&url) { None } else { Some(url) }
 }
 
 /// Returns the names of the endpoint variables that point at the real AWS.
 pub(super) fn endpoints_at_aws(
     variables: impl Iterator<Item = (String, String)>,
 ) -> impl Iterator<Item = &'static str> {
-    let at_aws = variables.filter(|(name, url)| name.starts_with("AWS_ENDPOINT_URL") && is_at_aws(url));
+    let real_endpoints =
+        variables.filter(|(name, url)| name.starts_with("AWS_ENDPOINT_URL") && is_aws_url(url));
 
-    // The names are leaked because all other variable names are `&'static str`. They are few and short.
-    at_aws.map(|(name, _)| &*name.leak())
+    // The caller's map has `&'static str` keys, so the names are leaked. They are few and short.
+    real_endpoints.map(|(name, _)| &*name.leak())
 }
 
-fn is_at_aws(url: &str) -> bool {
+fn is_aws_url(url: &str) -> bool {
     let authority = url.split_once("://").map_or(url, |(_, rest)| rest);
     let host = authority.split([':', '/']).next().unwrap_or_default().to_ascii_lowercase();
     AWS_DOMAINS.iter().any(|domain| host.trim_end_matches('.').ends_with(domain))

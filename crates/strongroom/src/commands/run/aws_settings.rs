@@ -16,8 +16,10 @@ use crate::system::files::write_error;
 /// The maximum size of a CA bundle, in MiB.
 const MAX_BUNDLE_MIB: u64 = 16;
 
-/// Configures the AWS APIs of a new home directory. The settings go into the configuration file instead of
-/// the daemon's command line, so that they survive a restart.
+/// Configures the AWS APIs of a new home directory. Writes nothing if all settings have their defaults.
+///
+/// The settings go into the configuration file instead of the daemon's command line, so that they survive a
+/// restart.
 pub(crate) fn configure(
     home: &Home,
     https: bool,
@@ -32,8 +34,8 @@ pub(crate) fn configure(
     let quirks = toml::Value::from(quirks.iter().map(ToString::to_string).collect::<Vec<_>>());
     let mut section = format!("[aws]\nlisten = \"127.0.0.1:0\"\nhttps = {https}\nquirks = {quirks}\n");
     if let Some(account) = account {
-        // The seed's account becomes the default account. A client that uses a different access key, as it
-        // does under moto's decorator, then finds the seeded keys too.
+        // Make the KMS seed's account the default one, so that a client with an arbitrary access key finds
+        // the seeded keys too. For example, moto's decorator replaces the client's access key.
         section += &format!("account = \"{account}\"\n");
     }
 
@@ -47,7 +49,7 @@ pub(crate) fn configure(
 /// Returns the path for `AWS_CA_BUNDLE`, which is normally the daemon's CA certificate.
 ///
 /// If clients also talk to another emulator (`has_other_endpoint`) and the user has set a bundle, this writes
-/// a file that combines both, and returns that file's path.
+/// a file with both the user's bundle and the daemon's certificate, and returns that file's path.
 pub(super) fn ca_bundle(home: &Home, has_other_endpoint: bool) -> Result<PathBuf, CliError> {
     let user_bundle = env::var_os("AWS_CA_BUNDLE").unwrap_or_default();
     if !has_other_endpoint || user_bundle.is_empty() {

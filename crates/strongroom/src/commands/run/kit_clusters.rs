@@ -1,8 +1,9 @@
 //! Detects options of `run` or `explore` that had no effect because the tests started their own clusters.
 //!
-//! A test kit starts its clusters with a nested `strongroom run` or `strongroom up`, and passes only the
-//! options that the test specifies. The nested command saves those options in the outer command's
-//! [`RunDirectory`]. At the end, the outer command compares them with its own options.
+//! The *test kits* are Strongroom's libraries for test frameworks such as JUnit and pytest. A kit starts its
+//! clusters with a nested `strongroom run` or `strongroom up`, and passes only the options that the test
+//! specifies. The nested command saves those options in the outer command's [`RunDirectory`]. At the end, the
+//! outer command compares them with its own options.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -21,8 +22,8 @@ use crate::commands::up::DEFAULT_NODES;
 /// The extension of the files in which nested commands save their options.
 const EXTENSION: &str = "cluster";
 
-/// The options that change how a cluster behaves in a test, as pairs of name and value. Options with their
-/// default values are omitted, and so are passwords.
+/// The options that change how a cluster behaves in a test, as `(name, value)` pairs. Passwords are omitted,
+/// and so are options that have their default values.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ClusterOptions(BTreeSet<(String, String)>);
 
@@ -32,15 +33,18 @@ impl ClusterOptions {
         let profile = cluster.node_profile().filter(|profile| *profile != Profile::Standard);
         let nodes = cluster.nodes.filter(|nodes| *nodes != DEFAULT_NODES);
         let single_valued = [
-            ("--profile", cluster.twin_file().map(canonical).or(profile.map(|profile| profile.to_string()))),
+            (
+                "--profile",
+                cluster.twin_file().map(comparable_path).or(profile.map(|profile| profile.to_string())),
+            ),
             ("--nodes", nodes.map(|nodes| nodes.to_string())),
             ("--hsm-type", cluster.hsm_type.map(|hsm_type| hsm_type.to_string())),
             ("--mode", cluster.mode.map(|mode| mode.to_string())),
             ("--weak-defaults", if cluster.weak_defaults { Some(String::new()) } else { None }),
             ("--capacity", cluster.capacity.map(|hsm_type| hsm_type.to_string())),
             ("--quorum", cluster.quorum.map(|quorum| quorum.to_string())),
-            ("--faults", cluster.faults.as_deref().map(canonical)),
-            ("--seed", cluster.seed.as_deref().map(canonical)),
+            ("--faults", cluster.faults.as_deref().map(comparable_path)),
+            ("--seed", cluster.seed.as_deref().map(comparable_path)),
         ];
 
         let single_valued = single_valued.into_iter().filter_map(|(name, value)| Some((name, value?)));
@@ -56,7 +60,7 @@ impl ClusterOptions {
         let Some(outer) = env::var_os(RUN_VARIABLE).map(RunDirectory::at) else { return };
 
         // Test kits use their own home directories. A cluster in the outer run's home directory was added
-        // deliberately by a script, with `strongroom up --cluster`.
+        // deliberately by a script, with `strongroom up --cluster`, so it isn't reported.
         if outer.path().parent() == Some(home.path()) {
             return;
         }
@@ -68,7 +72,7 @@ impl ClusterOptions {
     }
 }
 
-/// The options of the clusters that the user's command has started itself.
+/// The options of each cluster that was started by the command under `run` or `explore`.
 pub(crate) struct KitClusters(Vec<ClusterOptions>);
 
 impl KitClusters {
@@ -81,7 +85,7 @@ impl KitClusters {
         self.0.is_empty()
     }
 
-    /// Returns a warning that lists the outer command's options that are missing from at least one cluster.
+    /// Returns a warning that lists each `outer` option that at least one of these clusters didn't use.
     pub(crate) fn missing_options_warning(&self, outer: &ClusterOptions) -> Option<String> {
         let missing = self.0.iter().flat_map(|inner| outer.0.difference(&inner.0));
         let names: BTreeSet<&str> = missing.map(|(name, _)| name.as_str()).collect();
@@ -97,8 +101,8 @@ impl KitClusters {
     }
 }
 
-/// Converts a path into a form that can be compared across processes. Build tools often run their tests in a
-/// different working directory.
-fn canonical(path: &Path) -> String {
+/// Returns a canonical path, or the unchanged path if it can't be resolved. Relative paths can't be compared
+/// across processes, because build tools often run their tests in a different working directory.
+fn comparable_path(path: &Path) -> String {
     fs::canonicalize(path).as_deref().unwrap_or(path).to_string_lossy().into_owned()
 }

@@ -23,19 +23,19 @@ pub(crate) struct SeedFile {
 }
 
 impl SeedFile {
-    /// Reads and validates a seed file, and prints its warnings. This works without a daemon.
+    /// Reads and validates a seed file, and prints any warnings about it. This works without a daemon.
     ///
     /// The account and region come from the environment, so that AWS clients in the same environment find the
     /// keys.
     pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
-        let file = files::read_small(path)?;
-        for warning in Seed::parse(&file).map_err(|error| seed_error(path, error))?.warnings() {
+        let content = files::read_small(path)?;
+        for warning in Seed::parse(&content).map_err(|error| seed_error(path, error))?.warnings() {
             warn(format!("{}: {warning}", path.display()));
         }
 
         let account = selected_account(|name| env::var(name).ok());
         let region = selected_region(|name| env::var(name).ok());
-        Ok(Self { path: path.to_owned(), request: SeedKms { file, account, region } })
+        Ok(Self { path: path.to_owned(), request: SeedKms { file: content, account, region } })
     }
 
     /// Returns the account that owns the keys, or `None` for the daemon's default account.
@@ -48,7 +48,7 @@ impl SeedFile {
         hex(&digest(Hash::Sha256, &[&self.request.file]))
     }
 
-    /// Requests the daemon to create those of the file's keys and aliases that don't exist yet.
+    /// Tells the daemon to create the file's keys and aliases, unless they already exist.
     pub(crate) fn load(&self, home: &Home) -> Result<SeededKms, CliError> {
         call(home, ControlRequest::SeedKms(self.request.clone()))
             .map_err(|error| seed_error(&self.path, error))

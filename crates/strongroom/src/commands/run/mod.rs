@@ -1,7 +1,7 @@
 //! `strongroom run`: runs a command with a temporary cluster.
 //!
 //! Without a command, `run` prints how to use the cluster, and keeps it until standard input is closed. The
-//! test kits start their clusters that way.
+//! test kits (Strongroom's libraries for JUnit, pytest and other frameworks) start their clusters that way.
 
 mod aws_client;
 pub(super) mod aws_settings;
@@ -53,15 +53,18 @@ const EXIT_RUN_FAILED: u8 = 125;
 const EXIT_NOT_EXECUTABLE: u8 = 126;
 /// The exit code if the user's command doesn't exist.
 const EXIT_NOT_FOUND: u8 = 127;
-/// The exit code with `--fail-on-unfired` if a fault never fired. It's the same as that of a failed test.
+/// The exit code with `--fail-on-unfired` if an injected fault never fired, that is, never hit a call. It's
+/// the same as that of a failed test.
 const EXIT_UNFIRED: u8 = 1;
+/// The exit code if `run` fails without a user's command, as for any other `strongroom` command.
+const EXIT_FAILURE: u8 = 1;
 
 /// How long the daemon may take to exit before it's killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often `run` checks whether the daemon has exited. On systems with process handles, the wait ends as
 /// soon as the daemon exits.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// How often `run` looks for new consoles of SoftHSM tokens.
+/// How often `run` checks whether the daemon of a SoftHSM token has started a console.
 const CONSOLE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Starts a temporary cluster, runs the user's command if there is one, and returns the exit code.
@@ -76,7 +79,7 @@ pub(crate) fn run(arguments: &args::Run, printer: Printer) -> Output {
         Ok(exit_code) => exit_code,
         Err(error) if arguments.command.is_empty() => {
             printer.print(Err(error));
-            1
+            EXIT_FAILURE
         }
         Err(error) => fail(&error.to_string(), EXIT_RUN_FAILED),
     })
@@ -89,11 +92,13 @@ struct TemporaryCluster {
     directory: TemporaryHome,
     /// The directory through which the daemons of SoftHSM tokens get the options of this run.
     run_directory: RunDirectory,
+    /// This run's cluster options, for comparison with those of the clusters that nested commands start.
     options: ClusterOptions,
     /// The JSON that `strongroom up` would print for the cluster.
     description: Value,
     /// The variables that the user's command gets in addition to the inherited ones.
     environment: BTreeMap<&'static str, String>,
+    /// Whether `--fail-on-unfired` is set.
     fails_on_unfired: bool,
 }
 
@@ -109,9 +114,11 @@ impl TemporaryCluster {
         let plan = arguments.new_cluster.faults.as_deref().map(FaultPlanFile::read).transpose()?;
         let run_directory = create_run_directory(&home, arguments, plan.as_ref())?;
 
-        // `Self` is built as soon as the daemon runs, so that `drop` stops the daemon after any later error.
         let start_options = StartOptions { aws: arguments.aws.map(Some), ..StartOptions::default() };
-        let (daemon, status) = daemon::launch(&home, start_options, true)?;
+        let is_temporary = true;
+        let (daemon, status) = daemon::launch(&home, start_options, is_temporary)?;
+
+        // Build `Self` as soon as the daemon runs, so that `drop` stops the daemon after any later error.
         let mut cluster = Self {
             daemon,
             directory,
@@ -150,6 +157,7 @@ impl TemporaryCluster {
         }
 
         if arguments.console && has_command {
+            // The thread is never joined, and ends with the process.
             let run_directory = self.run_directory.clone();
             thread::spawn(move || print_token_consoles(&run_directory));
         }
@@ -191,13 +199,14 @@ impl TemporaryCluster {
     /// Runs the user's command, prints the summary, and returns the exit code for `run`.
     fn run_command(mut self, program: &OsString, arguments: &[OsString]) -> u8 {
         // Faults that can't fire are reported first, so that the user needn't wait for the command.
-        for problem in summary::plan_problems(&self.home(), self.name()) {
+        for problem in summary::plan_problems(&self.home(), self.cluster_name()) {
             print_message(&format!("warning: {problem}"));
         }
         print_inherited_options();
 
-        // Up to this point, a signal simply terminates this process, and the daemon exits with it. `spawn`
-        // sends the command's PID to the daemon, which terminates the command if this process is killed.
+        // `spawn` writes the command's PID to the daemon's standard input, so that the daemon can terminate
+        // the command if this process is killed. Before this point, a signal needs no handling: it terminates
+        // this process, and the daemon then exits too.
         let search_path = search_path::variable(self.directory.path());
         let spawned = Foreground::spawn(program, self.daemon.stdin.as_ref(), |command| {
             command.args(arguments).envs(&self.environment).envs(search_path.clone())
@@ -212,7 +221,7 @@ impl TemporaryCluster {
         };
 
         let wait_result = child.wait();
-        let summary = self.print_summary(Scope {
+        let summary = self.print_summary_and_clean_up(Scope {
             expects_use: true,
             has_failed: !matches!(wait_result, Ok(0)),
             includes_inactive_plans: true,
@@ -227,29 +236,32 @@ impl TemporaryCluster {
 
     /// Prints how to use the cluster, waits until standard input is closed, and returns the exit code.
     fn hold_until_end_of_input(mut self, printer: Printer) -> Result<u8, CliError> {
-        // Only the text hides PINs that came from standard input. The test kits need all PINs in the JSON.
+        // PINs that came from standard input are redacted in the text, but not in the JSON, because the test
+        // kits need all PINs.
         let redacted = up::redact_hidden_pins(&self.home(), self.description.clone())?;
         let text = up::text::describe(&redacted)
             .blank_line()
             .paragraph(format!("{END_OF_INPUT} or Ctrl-C removes the cluster."));
         self.description["environment"] = json!(self.environment);
 
-        // Version 0.3 of the JUnit kit passes `slot` to SunPKCS11, which reads only 32 bits. The Python kit
-        // needs the real slot ID, and the parent process is the only way to distinguish the two kits.
+        // Version 0.3 of the JUnit kit passes `slot` to SunPKCS11, which reads only 32 bits, so a Java parent
+        // gets a short alias. The Python kit needs the real slot ID, and the parent process is the only way
+        // to distinguish the two kits.
         if parent_program().is_some_and(|program| program.ends_with("java")) {
             self.description["slot"] = json!(self.description["slot"].as_u64().map(slot_alias));
         }
 
-        if !printer.print(Ok(text.with_json(self.description.clone()))) {
-            return Ok(1);
+        let is_printed = printer.print(Ok(text.with_json(self.description.clone())));
+        if !is_printed {
+            return Ok(EXIT_FAILURE);
         }
 
         // A read error is treated as the end of the input.
         let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
 
-        // A test kit reports the unfired faults of the plans that it has cleared, so they aren't repeated
-        // here unless they decide the exit code.
-        let summary = self.print_summary(Scope {
+        // When a test kit clears a fault plan, the kit itself reports the plan's unfired faults. The summary
+        // therefore omits cleared plans, unless they affect the exit code.
+        let summary = self.print_summary_and_clean_up(Scope {
             expects_use: false,
             has_failed: false,
             includes_inactive_plans: self.fails_on_unfired,
@@ -257,10 +269,13 @@ impl TemporaryCluster {
         Ok(self.exit_code_after_success(summary))
     }
 
-    /// Prints the reasons why a test may have passed without testing anything, and returns them. Fails if the
-    /// user's command has stopped the daemon.
-    fn print_summary(&self, scope: Scope) -> Result<Summary, CliError> {
-        let summary = Summary::collect(&self.home(), self.name(), &self.run_directory, &self.options, scope);
+    /// Prints and returns the summary, which lists the reasons why a test may have passed without testing
+    /// anything. Also deletes the files through which the daemons of SoftHSM tokens find this run.
+    ///
+    /// Fails if the user's command has stopped the daemon.
+    fn print_summary_and_clean_up(&self, scope: Scope) -> Result<Summary, CliError> {
+        let summary =
+            Summary::collect(&self.home(), self.cluster_name(), &self.run_directory, &self.options, scope);
         for line in summary.iter().flat_map(|summary| &summary.lines) {
             print_message(line);
         }
@@ -278,8 +293,8 @@ impl TemporaryCluster {
             return 0;
         }
 
-        // If the user's command has restarted the daemon, the summary comes from a daemon that doesn't know
-        // the earlier plans.
+        // If the original daemon has exited, the summary can't be trusted. The user's command may have
+        // started a new daemon, which doesn't know the earlier fault plans.
         if !self.is_daemon_running() {
             let message =
                 format!("{UNKNOWN}, because the daemon has ended: keep it running, or omit the option");
@@ -287,10 +302,10 @@ impl TemporaryCluster {
         }
 
         match summary {
-            Ok(Summary { unfired: 0, .. }) => 0,
-            Ok(Summary { unfired, .. }) => {
-                let message =
-                    format!("--fail-on-unfired fails the run: {} didn't fire", pluralize(unfired, "fault"));
+            Ok(Summary { unfired_count: 0, .. }) => 0,
+            Ok(Summary { unfired_count, .. }) => {
+                let faults = pluralize(unfired_count, "fault");
+                let message = format!("--fail-on-unfired fails the run: {faults} didn't fire");
                 fail(&message, EXIT_UNFIRED)
             }
             Err(error) => fail(&format!("{UNKNOWN}: {error}"), EXIT_RUN_FAILED),
@@ -305,7 +320,7 @@ impl TemporaryCluster {
         Home::new(self.directory.path())
     }
 
-    fn name(&self) -> &str {
+    fn cluster_name(&self) -> &str {
         self.description["cluster"].as_str().unwrap_or_default()
     }
 }
@@ -319,6 +334,7 @@ impl Drop for TemporaryCluster {
         let process = Process::open(self.daemon.id());
         while self.is_daemon_running() {
             if started.elapsed() > STOP_TIMEOUT {
+                // Errors are ignored, because the daemon may have exited in the meantime.
                 let _ = self.daemon.kill();
                 let _ = self.daemon.wait();
             } else if let Ok(process) = &process {
@@ -349,11 +365,12 @@ fn create_run_directory(
     arguments: &args::Run,
     plan: Option<&FaultPlanFile>,
 ) -> Result<RunDirectory, CliError> {
+    let has_client_options = !arguments.client.is_empty();
     let options = Options {
         plan: plan.map(|plan| (plan.source.clone(), plan.text())),
         console: arguments.console,
         metrics: arguments.metrics.is_some(),
-        ..Options::for_cluster(&arguments.new_cluster, home, !arguments.client.is_empty())
+        ..Options::for_cluster(&arguments.new_cluster, home, has_client_options)
     };
     RunDirectory::create(home, &options)
 }
@@ -388,8 +405,8 @@ fn print_token_consoles(run_directory: &RunDirectory) {
     }
 }
 
-/// Prints the options that are set in the configuration files of AWS's client. They also apply to the user's
-/// command, and may be left over from an earlier run.
+/// Prints the options that are set in the configuration files of the AWS CloudHSM client. The user should
+/// know about them, because they also apply to the command, and may be left over from an earlier run.
 fn print_inherited_options() {
     let files = BTreeSet::from_iter(Tool::ALL.map(Tool::file));
     for file in files {

@@ -17,12 +17,14 @@ use crate::system::libraries;
 
 /// The file that OpenSSL loads for the engine or provider `cloudhsm`.
 const LIBRARY_NAME: &str = "cloudhsm.so";
-/// The variables that override OpenSSL's engine and provider directories, each with the option of
-/// `openssl version` that prints the default directory.
+/// Pairs of a variable that overrides one of OpenSSL's search directories, and the `openssl version` option
+/// that prints that directory's default.
 const DIRECTORY_VARIABLES: [(&str, &str); 2] = [("OPENSSL_ENGINES", "-e"), ("OPENSSL_MODULES", "-m")];
 
-/// Returns the environment variables with which OpenSSL finds the library and logs in to the cluster in
-/// `description`. Creates the engine and provider directories in `parent`, unless they exist.
+/// Returns the environment variables with which OpenSSL finds the library and logs in to a cluster.
+/// `description` is the JSON that `strongroom up` prints for that cluster.
+///
+/// Creates the engine and provider directories in `parent`, unless they exist.
 pub(crate) fn variables(parent: &Path, description: &Value) -> Result<Vec<(&'static str, String)>, CliError> {
     let library = libraries::find_openssl_library()?;
 
@@ -47,11 +49,12 @@ pub(crate) fn variables(parent: &Path, description: &Value) -> Result<Vec<(&'sta
 /// Creates a directory with a link to `library`, and links to the files in `original`. Without the latter,
 /// programs would no longer find OpenSSL's other engines and providers.
 fn create_directory(directory: &Path, library: &Path, original: Option<&Path>) -> io::Result<()> {
-    // The mode is set explicitly, so that programs of other users can load the files whatever the umask is.
     fs::create_dir(directory)?;
+    // Set the mode explicitly, so that other users' programs can load the files regardless of the umask.
     set_mode(directory, 0o755)?;
     create_link(library, &directory.join(LIBRARY_NAME))?;
 
+    // If the original directory is unknown or unreadable, there is nothing else to link.
     let Some(Ok(entries)) = original.map(fs::read_dir) else { return Ok(()) };
     for entry in entries.flatten() {
         if entry.file_name() != LIBRARY_NAME {
@@ -68,7 +71,7 @@ fn original_directory(variable: &str, version_option: &str) -> Option<PathBuf> {
         return std::path::absolute(inherited).ok();
     }
 
-    // `openssl version` prints a line such as `ENGINESDIR: "/usr/lib/engines-3"`.
+    // `openssl version` prints a line such as `ENGINESDIR: "/usr/lib/engines-3"`. Extract the quoted path.
     let output = Command::new("openssl")
         .args(["version", version_option])
         .env("OPENSSL_CONF", "/dev/null")

@@ -1,7 +1,7 @@
 //! Adds Strongroom's `sitecustomize.py` to the `PYTHONPATH` of `run --aws` and `explore --aws`.
 //!
-//! Python imports that file at startup. It installs the hook that lets tests use moto together with the
-//! daemon's KMS, and under `explore` it saves the stack of each AWS call.
+//! Python imports that file at startup. The file installs a hook that lets tests use moto, a library that
+//! mocks AWS, together with the daemon's KMS. Under `explore`, it also saves a stack trace for each AWS call.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -11,7 +11,7 @@ use crate::error::CliError;
 use crate::system::files::write_error;
 
 const VARIABLE: &str = "PYTHONPATH";
-/// The names and the source code of the Python modules.
+/// The Python modules, as `(file name, source code)`.
 const MODULES: [(&str, &str); 2] = [
     ("sitecustomize.py", include_str!("sitecustomize.py")),
     ("strongroom_moto_hook.py", include_str!("../../../../../kits/python/src/strongroom/moto_hook.py")),

@@ -12,8 +12,8 @@ use strongroom_os::process::own_program;
 /// The directories that `execvp` searches if `PATH` isn't set.
 const DEFAULT_PATH: &str = "/bin:/usr/bin";
 
-/// Returns the name and the value of a `PATH` in which `strongroom` is this program. This may create a
-/// directory in `parent`.
+/// Returns the name and the value of a `PATH` in which `strongroom` resolves to this program. May create a
+/// directory in `parent` that holds a link to this program.
 ///
 /// Returns `None` if the inherited `PATH` already finds this program, or if no such value can be built.
 pub(crate) fn variable(parent: &Path) -> Option<(&'static str, OsString)> {
@@ -25,7 +25,8 @@ pub(crate) fn variable(parent: &Path) -> Option<(&'static str, OsString)> {
         return None;
     }
 
-    // Creating a link needs a privilege on Windows, so the program's own directory is the fallback.
+    // If the link can't be created, use the program's own directory instead. On Windows, creating a link
+    // needs a privilege.
     let directory =
         directory_with_link(&program, &name, parent).unwrap_or_else(|_| program.with_file_name(""));
     let new_path = env::join_paths(iter::once(directory).chain(env::split_paths(&path))).ok()?;
@@ -56,13 +57,12 @@ fn directory_with_link(program: &Path, name: &str, parent: &Path) -> io::Result<
         return Ok(directory);
     }
 
-    // The mode is set explicitly, so that other users' programs can search the directory whatever the umask
-    // is.
     fs::create_dir(&directory)?;
+    // Set the mode explicitly, so that other users' programs can search it regardless of the umask.
     set_mode(&directory, 0o755)?;
     create_link(program, &link)?;
 
-    // Some systems allow creating a link but not following it, so the new link is tested.
+    // Some systems allow creating a link but not following it. `metadata` follows the link, and fails there.
     link.metadata()?;
     Ok(directory)
 }

@@ -1,7 +1,10 @@
 //! The warnings that `strongroom run` prints after the user's command has exited.
 //!
-//! A test that never reaches the cluster, or whose fault never fires, can pass without having tested
-//! anything. The summary points out both cases.
+//! A test can pass without having tested anything: it may never reach the cluster, or an injected fault may
+//! never *fire* (hit a call). The summary points out both cases.
+//!
+//! In SoftHSM mode, the command can also use SoftHSM tokens. Each has its own daemon, which leaves a report
+//! in the [`RunDirectory`].
 
 use strongroom_daemon_control::{
     ControlRequest, FaultPlanCommand, FaultPlanStatus, FaultStatus, Status, UnfiredFault, UnfiredFaults, call,
@@ -29,7 +32,7 @@ pub(super) struct Summary {
     /// The lines to print, without control characters.
     pub(super) lines: Vec<String>,
     /// The number of faults that never fired.
-    pub(super) unfired: usize,
+    pub(super) unfired_count: usize,
 }
 
 /// Selects what a [`Summary`] checks.
@@ -53,21 +56,22 @@ impl Summary {
         options: &ClusterOptions,
         scope: Scope,
     ) -> Result<Self, CliError> {
-        // The status request comes first because it has a short timeout. If a test has suspended the daemon,
-        // `run` then exits without a long wait.
+        // Request the status first, because that request has a short timeout. If a test has suspended the
+        // daemon, `run` then fails here instead of waiting a long time for another request.
         let status: Status = call(home, ControlRequest::Status)?;
         let has_softhsm_tokens = !run_directory.reports().is_empty();
         let kit_clusters = KitClusters::read(run_directory);
         let UnfiredFaults { listed, omitted, problems } =
-            unfired_faults(home, &status, run_directory, scope)?;
-        let unfired = listed.len() + omitted as usize;
+            collect_unfired_faults(home, &status, run_directory, scope)?;
+        let unfired_count = listed.len() + omitted as usize;
 
         let mut lines = Vec::new();
         if scope.expects_use && !call::<bool>(home, ControlRequest::IsUsed)? {
             if !has_softhsm_tokens {
                 lines.extend(unused_warnings(&status, &kit_clusters).iter().map(ToString::to_string));
             } else if scope.has_failed && !has_fired_in_token(run_directory) {
-                // If a fault has fired, the fault is a likelier cause of the failure than the PIN.
+                // The command has failed while using only SoftHSM tokens, perhaps because it sent them the
+                // cluster's PIN. That is suggested only if no fault has fired, which is a likelier cause.
                 lines.push(WRONG_PIN_WARNING.to_owned());
             }
         }
@@ -81,25 +85,26 @@ impl Summary {
         if omitted > 0 {
             lines.push(format!("{omitted} more never fired"));
         }
-        if unfired > 0 {
+        if unfired_count > 0 {
             lines.extend(problems);
         }
 
-        // Fault plans can come from remote clients, which must not be able to control the user's terminal.
+        // The lines quote fault plans, which can come from remote clients. Replace control characters, so
+        // that such a client can't control the user's terminal.
         let lines = lines.iter().map(|line| line.replace(char::is_control, " ")).collect();
-        Ok(Self { lines, unfired })
+        Ok(Self { lines, unfired_count })
     }
 }
 
-/// Resets the daemon's record of whether a client has used it, so that loading the seed doesn't count as use.
+/// Resets the daemon's record of whether a client has used it, so that the run's own setup doesn't count.
 pub(super) fn reset_usage(home: &Home) -> Result<(), CliError> {
-    // The daemon clears the flag whenever it's queried.
+    // The daemon clears its flag whenever the flag is queried, so query it and discard the result.
     call::<bool>(home, ControlRequest::IsUsed)?;
     Ok(())
 }
 
-/// Returns the problems that the daemon has found in a cluster's fault plan. An unresponsive daemon isn't
-/// reported here, because the user's command will fail with its own error.
+/// Returns the known reasons why faults in a cluster's plan can't fire. If the daemon doesn't respond, the
+/// result is empty, because the user's command will report that with its own error.
 pub(super) fn plan_problems(home: &Home, cluster: &str) -> Vec<String> {
     let plan = fault::send_plan_command(home, cluster, FaultPlanCommand::Status);
     plan.map(|plan| plan.problems).unwrap_or_default()
@@ -116,8 +121,9 @@ fn unused_warnings(status: &Status, kit_clusters: &KitClusters) -> &'static [&'s
     }
 }
 
-/// Returns the faults that have fired neither in the daemon's clusters nor in a SoftHSM token.
-fn unfired_faults(
+/// Returns the faults that have fired neither in the daemon's clusters nor in a SoftHSM token. If there is a
+/// fault plan, this stops the tokens' daemons to get their counts.
+fn collect_unfired_faults(
     home: &Home,
     status: &Status,
     run_directory: &RunDirectory,
@@ -148,16 +154,18 @@ fn unfired_faults(
 }
 
 fn describe_unfired(UnfiredFault { cluster, source, status }: &UnfiredFault, own_cluster: &str) -> String {
+    // The source `-` stands for standard input, which has no file name to show.
     let source = if source == "-" { "a plan" } else { source };
     let cluster = if cluster == own_cluster { String::new() } else { format!(" for cluster {cluster}") };
     let FaultStatus { line, text, matched, .. } = status;
     format!("the fault in line {line} of {source}{cluster} never fired (matching calls: {matched}): {text}")
 }
 
-/// Stops the daemons of the run's SoftHSM tokens. Each adds the status of its plan to its report as it exits.
+/// Stops the daemons of the run's SoftHSM tokens. As each daemon exits, it adds the status of its fault plan
+/// to its report, so a daemon whose report has a status is skipped.
 fn stop_token_daemons(run_directory: &RunDirectory) {
     for report in run_directory.reports().into_iter().filter(|report| report.plan.is_none()) {
-        // Stopping can fail if the daemon has exited or been killed in the meantime.
+        // An error is ignored, because the daemon may have exited or been killed in the meantime.
         let _ = daemon::stop(&Home::new(report.home));
     }
 }
@@ -172,10 +180,10 @@ fn has_fired_in_token(run_directory: &RunDirectory) -> bool {
     token_plans(run_directory).flat_map(|plan| plan.faults).any(|fault| fault.happened > 0)
 }
 
-/// Raises the counts of unfired faults to those of the same faults in a SoftHSM token's plan.
+/// Merges the call counts from a SoftHSM token's plan into the matching faults in `unfired`.
 ///
-/// This takes the maximum instead of the sum. Each token counts calls separately, so a sum could exceed the
-/// `nth` of a fault that never fired.
+/// This takes the maximum instead of the sum, because each token counts calls separately. For a fault that
+/// waits for the nth matching call, a sum could exceed n although the fault never fired.
 fn merge_counts(unfired: &mut [UnfiredFault], token_plan: &FaultPlanStatus) {
     let Some(token_source) = &token_plan.source else { return };
 

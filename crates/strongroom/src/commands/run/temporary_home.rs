@@ -8,21 +8,23 @@ use strongroom_os::places::TEMPORARY_VARIABLE;
 
 use crate::error::{CliError, ErrorCode};
 
-/// The maximum length of the path above a temporary home directory, in bytes. The path of a Unix socket is
-/// limited to 107 bytes, and the sockets in the home directory add up to 61 bytes to this path.
+/// The maximum length of the path of a temporary home directory's parent, in bytes. A Unix socket's path is
+/// limited to 107 bytes, and the home directory and its sockets need as many as 61 of them.
 const MAX_PARENT_LEN: usize = 46;
+/// The home directory's mode. Other users can traverse it, so that their programs can reach the sockets.
+const TRAVERSABLE: u32 = 0o711;
 
 /// A home directory with a random name, which is deleted when this value is dropped.
 pub(super) struct TemporaryHome(PathBuf);
 
 impl TemporaryHome {
-    /// Creates an empty directory. Other users can traverse it, so that their programs can reach the sockets.
+    /// Creates an empty directory among the system's temporary files.
     pub(super) fn create() -> Result<Self, CliError> {
         let parent = parent_directory();
         let result = tempfile::Builder::new()
             .prefix("strongroom-")
             .disable_cleanup(true)
-            .make_in(&parent, |path| create_directory(path, 0o711));
+            .make_in(&parent, |path| create_directory(path, TRAVERSABLE));
 
         let directory = result.map_err(|error| {
             let message = format!(
@@ -42,8 +44,8 @@ impl TemporaryHome {
 
 impl Drop for TemporaryHome {
     fn drop(&mut self) {
-        // A temporary daemon deletes its home directory when it exits, so the directory is usually gone
-        // already. It remains if the daemon was killed or never started.
+        // An error is ignored. A temporary daemon deletes its home directory when it exits, so there is
+        // usually nothing left to delete, unless the daemon was killed or never started.
         let _ = remove_tree(&self.0);
     }
 }

@@ -31,8 +31,8 @@ pub(crate) fn cluster_variables(
         ("STRONGROOM_SLOT", description["slot"].to_string()),
         ("STRONGROOM_TOKEN_LABEL", member("token_label")),
         ("PKCS11_TOKEN_LABEL", member("token_label")),
-        // The next four are read by python-pkcs11, OpenSSL's PKCS#11 engine, its PKCS#11 provider, and
-        // PyKCS11.
+        // The next four are read by python-pkcs11, OpenSSL's PKCS#11 engine, OpenSSL's PKCS#11 provider and
+        // PyKCS11, respectively.
         ("PKCS11_MODULE", module.clone()),
         ("PKCS11_MODULE_PATH", module.clone()),
         ("PKCS11_PROVIDER_MODULE", module.clone()),
@@ -40,9 +40,12 @@ pub(crate) fn cluster_variables(
         ("GODEBUG", go_debug()),
     ]);
 
+    // The time at which `client.toml` was written serves as the run's start time. Clients use it to recognize
+    // AWS configuration files that predate the run.
     if let Ok(config_stamp) = stamp(&home.client_config()) {
         variables.insert(STARTED_VARIABLE, config_stamp.changed.to_string());
     }
+
     if let Some(address) = description["nodes"][0]["address"].as_str() {
         let address = address.strip_suffix(&format!(":{DEFAULT_PORT}")).unwrap_or(address);
         variables.insert("STRONGROOM_HSM_IP", address.to_owned());
@@ -66,7 +69,7 @@ pub(crate) fn cluster_variables(
     Ok(variables)
 }
 
-/// Returns the variables with which the Java provider logs in implicitly as the first crypto user.
+/// Returns the variables with which the Java (JCE) provider logs in implicitly as the first crypto user.
 pub(crate) fn jce_login_variables(description: &Value) -> Vec<(&'static str, String)> {
     match first_user_pin(description).and_then(|pin| pin.split_once(':')) {
         Some((user, password)) => vec![("HSM_USER", user.to_owned()), ("HSM_PASSWORD", password.to_owned())],
@@ -91,7 +94,7 @@ fn aws_variables(home: &Home, endpoint: &str) -> Result<BTreeMap<&'static str, S
         variables.insert("AWS_CA_BUNDLE", bundle.to_string_lossy().into_owned());
     }
 
-    // Inherited endpoints of other services are redirected too if they point at the real AWS.
+    // If the user's environment points other AWS services at the real AWS, redirect them to the daemon too.
     let inherited =
         env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
     variables.extend(aws_client::endpoints_at_aws(inherited).map(|name| (name, endpoint.to_owned())));

@@ -1,8 +1,8 @@
 //! Bookmarks: files in `/tmp` that record which `strongroom run` or `explore` is using a SoftHSM token.
 //!
-//! A token's daemon normally learns about the run from the environment of its client. If the daemon exits,
-//! the next daemon can be started by a program that has cleared its environment. That daemon finds the run
-//! through the bookmark.
+//! In SoftHSM mode, each token has its own daemon, which normally learns about the run from its client's
+//! environment. If that daemon exits, its successor may be started by a program that has cleared its
+//! environment. The successor then finds the run through the bookmark.
 
 use std::fs;
 use std::io::Write;
@@ -16,7 +16,7 @@ use strongroom_wire::token_gate::Run;
 
 use super::lossy;
 
-/// The start of a bookmark's file name. It's followed by a hash of the token's path, and by the user.
+/// The start of a bookmark's file name. A hash of the token's path and the user's name follow.
 const PREFIX: &str = "strongroom-run-of-token-";
 /// The maximum size of a bookmark, in MiB.
 const MAX_BOOKMARK_MIB: u64 = 1;
@@ -41,12 +41,13 @@ pub(super) fn remove(token: &Path) {
     let _ = fs::remove_file(bookmark_path(token));
 }
 
-/// Deletes a file if it's one of this user's bookmarks and its run has ended.
+/// Deletes a file if it's one of this user's bookmarks and its run has ended. A run deletes its directory
+/// when it ends.
 pub(super) fn remove_if_outdated(path: &Path) {
     let is_bookmark =
         path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(PREFIX.as_bytes()));
     if is_bookmark && read_file(path).is_some_and(|run| !run.directory.exists()) {
-        // Another process may be cleaning up at the same time, and have deleted the file first.
+        // An error is ignored, because another process that is cleaning up may have deleted the file first.
         let _ = fs::remove_file(path);
     }
 }
@@ -61,5 +62,6 @@ fn read_file(path: &Path) -> Option<Run> {
 
 fn bookmark_path(token: &Path) -> PathBuf {
     let hash = digest(Hash::Sha256, &[lossy(token).as_bytes()]);
-    Path::new(BASE_DIRECTORY).join(format!("{PREFIX}{}-{}", hex(&hash[..8]), User::current().name()))
+    let short_hash = hex(&hash[..8]);
+    Path::new(BASE_DIRECTORY).join(format!("{PREFIX}{short_hash}-{}", User::current().name()))
 }

@@ -1,7 +1,8 @@
 //! Manages the dpkg diversion of SoftHSM's library; see dpkg-divert(1).
 //!
-//! In SoftHSM mode, Strongroom's module is installed at the path of that library. Without the diversion, an
-//! upgrade of Debian's SoftHSM package would overwrite the module.
+//! In SoftHSM mode, Strongroom's module is installed at the path of that library. A *diversion* makes dpkg
+//! install the package's file at a different path. Without it, an upgrade of Debian's SoftHSM package would
+//! overwrite the module.
 
 use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
@@ -23,13 +24,21 @@ pub(super) fn library() -> Option<PathBuf> {
     Some(format!("/usr/lib/{ARCH}-linux-gnu/softhsm/libsofthsm2.so").into())
 }
 
-/// Adds or removes the diversion, and succeeds if it's already in that state. This changes only dpkg's
-/// database: the caller must move the files.
-pub(super) fn set_diverted(switch: &Switch, is_diverted: bool) -> Result<(), CliError> {
+/// Adds the diversion, unless it exists. This changes only dpkg's database: the caller must move the files.
+pub(super) fn add_diversion(switch: &Switch) -> Result<(), CliError> {
+    run_dpkg_divert(switch, "--add")
+}
+
+/// Removes the diversion, if it exists. This changes only dpkg's database: the caller must move the files.
+pub(super) fn remove_diversion(switch: &Switch) -> Result<(), CliError> {
+    run_dpkg_divert(switch, "--remove")
+}
+
+fn run_dpkg_divert(switch: &Switch, action: &str) -> Result<(), CliError> {
     let output = Command::new(DPKG_DIVERT)
         .args(["--local", "--no-rename", "--divert"])
         .arg(switch.original())
-        .arg(if is_diverted { "--add" } else { "--remove" })
+        .arg(action)
         .arg(&switch.library)
         .output()
         .map_err(file_error("run", Path::new(DPKG_DIVERT)))?;

@@ -1,13 +1,14 @@
 //! Builds the warning about a token that was created or changed in SoftHSM mode.
 //!
-//! Strongroom saves changes in its own files next to SoftHSM's, so SoftHSM's library doesn't see them.
+//! In that mode, Strongroom's module replaces SoftHSM's library. If SoftHSM wrote the token, Strongroom saves
+//! changes in a separate file, the *overlay* (`strongroom.changes`), which SoftHSM's library doesn't read.
 
 use strongroom_softhsm::{Overlay, Summary, Token};
 use strongroom_softhsm_files::TokenDirectory;
 use strongroom_text::format::pluralize;
 
-/// Returns a warning about what SoftHSM can't see of a token, and about weakened protection of its keys.
-/// Returns `None` if there is nothing to warn about.
+/// Returns a warning if SoftHSM can't see all of a token's content, or if the token's keys are less protected
+/// than under SoftHSM. Returns `None` if there is nothing to warn about.
 pub(crate) fn describe(directory: &TokenDirectory, label: &str) -> Option<String> {
     let token = format!("The token {label:?} in {}", directory.path().display());
     if !directory.is_written_by_softhsm() {
@@ -28,7 +29,6 @@ pub(crate) fn describe(directory: &TokenDirectory, label: &str) -> Option<String
         return None;
     }
 
-    // The overlay is the file `strongroom.changes`, which records the changes to a token that SoftHSM wrote.
     let overlay = Token::read(directory.path()).ok().flatten().and_then(|token| Overlay::open(token).ok());
     let changes = match &overlay {
         Some(overlay) => list_changes(overlay.summary()),
@@ -63,8 +63,8 @@ fn list_changes(Summary { new, changed, deleted, pins }: Summary) -> Option<Stri
 
     let parts: Vec<_> = kinds
         .into_iter()
-        .filter(|(number, _)| *number > 0)
-        .map(|(number, kind)| pluralize(number, kind))
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, kind)| pluralize(count, kind))
         .collect();
     if parts.is_empty() { None } else { Some(parts.join(", ")) }
 }

@@ -1,5 +1,5 @@
-//! Creates and cleans up the temporary home directories of SoftHSM tokens' daemons, and holds the locks that
-//! keep a token from being served twice.
+//! Manages the temporary home directories of the daemons that serve SoftHSM tokens, and the locks that keep a
+//! token from being served twice.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -20,16 +20,22 @@ use crate::error::CliError;
 const LOCK_TIMEOUT: Duration = Duration::from_secs(8);
 /// The minimum delay between two attempts to take the locks.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(2);
+/// The retry delay grows with the wait: it's the time waited so far, divided by this number.
+const RETRY_DELAY_DIVISOR: u32 = 20;
+/// The permissions of a home directory. Other users can traverse it, so that they can reach the sockets.
+const TRAVERSABLE: u32 = 0o711;
+/// The mode bits that let the group and other users read or write.
+const SHARED_READ_WRITE: u32 = 0o066;
 /// The sticky bit of a file mode. A token's home directory is created with this bit, so that the cleanup can
 /// distinguish it from a user's directory with the same name.
 pub(super) const STICKY: u32 = 0o1000;
 
-/// The locks that entitle a daemon to serve a token. They are held until all processes that have inherited
-/// them have exited.
+/// The locks that entitle a daemon to serve a token. Forked children inherit the locks, which are released
+/// when the last of these processes exits.
 pub(super) struct Claim {
     home: LockedHome,
-    /// The lock on the token's directory, which only the daemon that is shared by all writers takes. The
-    /// daemon of a read-only token keeps nothing open, so that the token can be unmounted.
+    /// The lock on the token's directory, if all users who write to the token share this daemon. Other
+    /// daemons take no such lock, so that a read-only token can be unmounted, for example.
     _token_lock: Option<File>,
 }
 
@@ -57,15 +63,21 @@ impl Claim {
 
         let started = Instant::now();
         while started.elapsed() < LOCK_TIMEOUT {
-            if token_lock.as_ref().map_or(Ok(true), files::try_lock).map_err(&lock_error)?
+            let may_serve_token = match &token_lock {
+                Some(directory) => files::try_lock(directory).map_err(&lock_error)?,
+                None => true,
+            };
+            if may_serve_token
                 && let Some(home) = LockedHome::create(home).map_err(|error| home_error(home, &error))?
             {
                 return Ok(Some(Self { home, _token_lock: token_lock }));
             }
+
+            // A home directory has several alternative paths, and the other daemon may be using any of them.
             if has_daemon(&choose(home)) {
                 return Ok(None);
             }
-            thread::sleep(MIN_RETRY_DELAY.max(started.elapsed() / 20));
+            thread::sleep(MIN_RETRY_DELAY.max(started.elapsed() / RETRY_DELAY_DIVISOR));
         }
 
         Err(softhsm_error(format!(
@@ -92,8 +104,8 @@ impl LockedHome {
         }
 
         let Some(home) = Self::lock(path)? else {
-            // A directory that another user has locked can't belong to a daemon for this token. Such a daemon
-            // would either hold the token's lock too, or use a different home directory.
+            // If another user has locked the directory, fail instead of retrying. The lock holder can't be a
+            // daemon for this token, which would also hold the token's lock or use a different directory.
             let is_foreign = files::access(path).is_ok_and(|access| !access.owner.is_current());
             return if is_foreign { Err(ErrorKind::PermissionDenied.into()) } else { Ok(None) };
         };
@@ -104,8 +116,7 @@ impl LockedHome {
             return Ok(None);
         }
 
-        // Clients of other users must be able to reach the sockets in the directory.
-        files::set_mode(path, STICKY | 0o711)?;
+        files::set_mode(path, STICKY | TRAVERSABLE)?;
         Ok(Some(home))
     }
 
@@ -117,7 +128,8 @@ impl LockedHome {
             result => result?,
         };
 
-        // The directory can have been deleted or replaced between opening and locking it.
+        // The directory may have been deleted or replaced since it was opened, so after locking it, check
+        // that `path` still refers to it.
         if !files::try_lock(&handle)? || !files::is_at(&handle, path) || path.is_symlink() {
             return Ok(None);
         }
@@ -133,25 +145,27 @@ impl LockedHome {
 /// Deletes the home directories of daemons that were killed together with their supervising processes, and
 /// the bookmarks of runs that have ended.
 pub(crate) fn remove_abandoned() {
-    for path in
-        [BASE_DIRECTORY, FALLBACK_BASE_DIRECTORY].map(Path::new).into_iter().flat_map(entries).flatten()
-    {
+    let base_directories = [BASE_DIRECTORY, FALLBACK_BASE_DIRECTORY].map(Path::new);
+    for path in base_directories.into_iter().flat_map(entries).flatten() {
         bookmark::remove_if_outdated(&path);
 
+        // If the directory can be locked, no daemon is using it.
         if was_created_by_daemon(&path)
             && let Ok(Some(home)) = LockedHome::lock(&path)
         {
-            // Deleting can fail if the directory belongs to another user.
+            // An error is ignored, because the directory may belong to another user.
             let _ = home.remove();
         }
     }
 }
 
 /// Returns whether a directory is the home directory of a token's daemon, rather than a user's directory with
-/// a similar name. Daemons built from commit a2c6157c didn't set the sticky bit, so their socket counts too.
+/// a similar name. A daemon's directory is sticky, and other users can neither list it nor write to it.
+///
+/// A directory with a daemon's socket counts too, because builds of commit a2c6157c don't set the sticky bit.
 fn was_created_by_daemon(path: &Path) -> bool {
     is_home(path)
-        && (files::access(path).is_ok_and(|access| access.mode & (STICKY | 0o066) == STICKY)
+        && (files::access(path).is_ok_and(|access| access.mode & (STICKY | SHARED_READ_WRITE) == STICKY)
             || path.join(SOCKET).exists())
 }
 

@@ -2,6 +2,9 @@
 //!
 //! In SoftHSM mode, Strongroom's PKCS#11 module is installed at the path of SoftHSM's library, and each token
 //! is served by its own [`daemon`]. `docs/internals/softhsm-mode.md` explains the design.
+//!
+//! A machine can have several copies of SoftHSM's library. A [`Switch`] represents one such path, where the
+//! mode can be on or off.
 
 mod bookmark;
 pub(super) mod daemon;
@@ -55,8 +58,9 @@ fn turn_on(library: &SoftHsmLibrary, force: bool, is_strict: bool) -> Result<Out
     let mut warnings = Vec::new();
     let mut installed = Vec::new();
     for switch in &switches {
-        // The first library must be replaced. A further one that this user can't write only causes a warning.
         let path = lossy(&switch.library);
+
+        // An unwritable library is an error if it's the first one. Any later one is skipped with a warning.
         if let Err(error) = switch::check_writable(&switch.library) {
             if installed.is_empty() {
                 return Err(error);
@@ -97,7 +101,7 @@ fn library_to_probe(switch: &Switch) -> Result<PathBuf, CliError> {
         .ok_or_else(|| softhsm_error("--strict needs SoftHSM's library: install SoftHSM first"))
 }
 
-/// Returns the limitations of a switch that has just been turned on.
+/// Returns warnings about the limitations of a switch that has just been turned on.
 fn installation_warnings(switch: &Switch, library: &SoftHsmLibrary) -> Vec<String> {
     let path = switch.library.display();
 
@@ -125,20 +129,20 @@ fn turn_off(library: &SoftHsmLibrary) -> Result<Output, CliError> {
     let mut kept_paths = Vec::new();
     for switch in &switches {
         let path = switch.library.display();
-        let Some(restored) = switch::turn_off(switch)? else {
+        let Some(leftovers) = switch::turn_off(switch)? else {
             text =
                 text.paragraph(format!("Strongroom isn't in the place of {path}, so nothing has changed."));
             continue;
         };
 
-        if restored.was_replaced {
+        if leftovers.was_replaced {
             text =
                 text.paragraph(format!("{path} stays, because it isn't the module that `on` has installed."));
             kept_paths.push(lossy(&switch.library));
         } else {
             text = text.paragraph(format!("{path} is as it was before `strongroom softhsm on`."));
         }
-        for directory in &restored.kept_directories {
+        for directory in &leftovers.kept_directories {
             text = text.paragraph(format!("{} stays, because it has other files.", directory.display()));
             kept_paths.push(lossy(directory));
         }
@@ -154,6 +158,7 @@ fn status(library: &SoftHsmLibrary) -> Result<Output, CliError> {
     let switches = switch::find(library.path.as_deref())?;
 
     let mut text = Text::new();
+    // For each switch, the program that its module runs to start daemons, or `None` unless the switch is on.
     let mut commands = Vec::new();
     let mut problems = Vec::new();
     for switch in &switches {
@@ -168,6 +173,7 @@ fn status(library: &SoftHsmLibrary) -> Result<Output, CliError> {
         if state != State::Off {
             problems.extend(installation_problem(switch, command.as_deref()));
         } else if commands.iter().any(Option::is_some) {
+            // This switch is off although an earlier one is on.
             problems.push(format!("SoftHSM still answers at {path}"));
         }
         commands.push(command.as_deref().map(lossy));
@@ -204,15 +210,15 @@ fn installation_problem(switch: &Switch, command: Option<&Path>) -> Option<Strin
         Some(format!("The command {} is gone", command.display()))
     } else if switch::only_root_can_replace(&switch.library) && !switch::only_root_can_replace(command) {
         Some(format!("Root runs {}, which another user can replace", command.display()))
-    } else if libraries::find_module().is_ok_and(|module| !switch::has_module(switch, &module)) {
+    } else if libraries::find_module().is_ok_and(|module| !switch::is_same_as_module(switch, &module)) {
         Some("The module is from another version of Strongroom".to_owned())
     } else {
         None
     }
 }
 
-/// Appends warnings to the text on a terminal. Otherwise the warnings are printed on standard error, because
-/// scripts often discard standard output.
+/// Appends the warnings to `text` if standard output is a terminal. Otherwise prints them on standard error,
+/// because scripts often discard standard output.
 fn show_warnings(text: Text, warnings: &[String]) -> Text {
     if io::stdout().is_terminal() {
         return warnings.iter().fold(text, Text::warning);

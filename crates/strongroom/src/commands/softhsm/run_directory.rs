@@ -1,8 +1,12 @@
 //! The directory through which `strongroom run` and `explore` communicate with the daemons of SoftHSM tokens.
 //!
-//! The PKCS#11 module finds the directory's path in its environment, and passes it to each token's daemon.
-//! The daemon reads the run's [`Options`] there, and leaves a [`Report`]. The nested commands that test kits
-//! start also save their cluster options in this directory.
+//! In SoftHSM mode, each token has its own daemon. The PKCS#11 module finds this directory's path in its
+//! environment, and passes it to those daemons. The directory contains these files:
+//!
+//! - `options`: the run's [`Options`], which the daemons apply.
+//! - `PID.token`: the [`Report`] of one daemon.
+//! - `SLOT.counts`: the call counts of the run's fault plan; see [`open_call_counts`].
+//! - `HASH.cluster`: the cluster options of a nested `strongroom run` or `up`, which a test has started.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -28,6 +32,11 @@ const OPTIONS_FILE: &str = "options";
 const REPORT_EXTENSION: &str = "token";
 /// The maximum size of a JSON file in the directory, in MiB.
 const MAX_FILE_MIB: u64 = 16;
+/// The directory's mode. All users can create files in it, but only its owner can list it. The sticky bit
+/// keeps users from replacing each other's files.
+const DIRECTORY_MODE: u32 = 0o1733;
+/// The mode of a file that all users can read and write.
+const WORLD_WRITABLE: u32 = 0o666;
 
 /// The directory of one run. It's inside the run's temporary home directory, and is deleted with it.
 #[derive(Clone, Debug)]
@@ -37,21 +46,23 @@ pub(crate) struct RunDirectory(PathBuf);
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Options {
-    /// The file name and the content of the fault plan from `--faults`.
+    /// The fault plan from `--faults`, as `(file name, content)`.
     pub(crate) plan: Option<(String, String)>,
     /// The HSM type whose limits `--capacity` imposes.
     pub(crate) capacity: Option<HsmType>,
+    /// Whether each daemon starts a console (`--console`).
     pub(crate) console: bool,
+    /// Whether each daemon saves its metrics in the run's directory (`--metrics`).
     pub(crate) metrics: bool,
+    /// Whether `--profile` names a twin, which makes the module imitate another device.
     pub(crate) has_twin: bool,
-    /// Whether the directory belongs to `explore`. A client that isn't part of one of the explored runs then
-    /// belongs to `--setup`. Its token gets no bookmark, because the directory outlives the setup command.
+    /// Whether `explore` has created the directory, rather than `run`.
     pub(crate) is_of_explore: bool,
     /// The `client.toml` with the twin and the values of `--client`, if the run has either.
     pub(crate) client_config: Option<PathBuf>,
 }
 
-/// What the daemon of a SoftHSM token reports to the run that it has joined.
+/// What the daemon of a SoftHSM token reports to the run that is using the token.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Report {
     /// The token's directory.
@@ -72,7 +83,7 @@ impl Options {
         Self { capacity: cluster.capacity, has_twin, client_config, ..Self::default() }
     }
 
-    /// Returns whether any option changes the behavior of a token.
+    /// Returns whether any option changes the behavior of a token. `is_of_explore` alone doesn't.
     pub(super) fn has_effect(&self) -> bool {
         *self != Self { is_of_explore: self.is_of_explore, ..Self::default() }
     }
@@ -87,7 +98,7 @@ impl RunDirectory {
     pub(crate) fn create(home: &Home, options: &Options) -> Result<Self, CliError> {
         let path = home.path().join(format!("{RUN_DIRECTORY_PREFIX}{}", hex(&random::bytes::<12>())));
         if strongroom_os::IS_LINUX {
-            make_directory(&path, 0o1733)?;
+            make_directory(&path, DIRECTORY_MODE)?;
             write_json(&path.join(OPTIONS_FILE), options)?;
         }
         Ok(Self(path))
@@ -114,8 +125,8 @@ impl RunDirectory {
 
     /// Returns the report of each daemon that the run's command has used.
     pub(crate) fn reports(&self) -> Vec<Report> {
-        // Other users can write reports, and the run stops the daemons that reports name. A report is
-        // therefore ignored unless it names a token's home directory, never that of a daemon with real keys.
+        // Accept only reports that name a token's home directory. Other users can write reports, and the run
+        // stops the daemons that they name, so a forged report could otherwise stop a daemon with real keys.
         self.read_all::<Report>(REPORT_EXTENSION).filter(|report| homes::is_home(&report.home)).collect()
     }
 
@@ -133,7 +144,8 @@ impl RunDirectory {
             .filter_map(|path| read_json(&path))
     }
 
-    /// Deletes the bookmarks that point at this run, so that daemons that start later don't join it.
+    /// Deletes the [`bookmark`]s that point at this run, so that daemons that start later don't apply its
+    /// options.
     pub(crate) fn remove_bookmarks(&self) {
         for report in self.reports() {
             let token = Path::new(&report.directory);
@@ -144,7 +156,8 @@ impl RunDirectory {
     }
 }
 
-/// Opens the file in which all daemons of the tokens with a slot ID share the call counts of a fault plan.
+/// Opens the file with a fault plan's call counts for the slot ID `slot`. The file is shared by all daemons
+/// whose tokens have that ID.
 pub(super) fn open_call_counts(directory: &Path, slot: u64) -> Result<File, CliError> {
     let path = directory.join(format!("{slot}.counts"));
     open_shared_file(&path).map_err(file_error("opened", &path))
@@ -152,21 +165,23 @@ pub(super) fn open_call_counts(directory: &Path, slot: u64) -> Result<File, CliE
 
 /// Opens a file that the daemons of all users can read and write, and creates it if necessary.
 fn open_shared_file(path: &Path) -> io::Result<File> {
+    // Only the file's creator sets its mode. Any real error recurs when the file is opened below.
     if File::create_new(path).is_ok() {
-        set_mode(path, 0o666)?;
+        set_mode(path, WORLD_WRITABLE)?;
     }
     let file = File::options().read(true).write(true).open(path)?;
 
-    // Another user could have put a symbolic link at the path, to make this daemon write to a different file.
+    // Accept only a regular file. Another user could have put a symbolic link at the path, to make this
+    // daemon write to a different file.
     if !path.symlink_metadata()?.is_file() || !is_at(&file, path) {
         return Err(io::Error::other("it isn't a regular file"));
     }
     Ok(file)
 }
 
-/// Returns the cluster number under which `explore` knows the tokens with a slot ID. The first such token
-/// takes the next free number, and saves it for the others.
-pub(super) fn cluster_number(exploration: &Path, slot: u64) -> Result<u32, CliError> {
+/// Returns the number by which `explore` identifies the tokens with the slot ID `slot`. The first call for a
+/// slot ID assigns the next free cluster number, and saves it in the directory `exploration`.
+pub(super) fn get_or_assign_cluster_number(exploration: &Path, slot: u64) -> Result<u32, CliError> {
     let path = cluster_number_file(exploration, slot);
     if let Some(number) = read_json(&path) {
         return Ok(number);
@@ -177,14 +192,14 @@ pub(super) fn cluster_number(exploration: &Path, slot: u64) -> Result<u32, CliEr
     Ok(number)
 }
 
-/// Returns the path at which [`cluster_number`] saves the number for a slot ID.
+/// Returns the path at which [`get_or_assign_cluster_number`] saves the number for a slot ID.
 pub(super) fn cluster_number_file(exploration: &Path, slot: u64) -> PathBuf {
     exploration.join(format!("{slot}.number"))
 }
 
 /// Returns a warning if the run's own cluster has a profile or a node count that SoftHSM tokens can't have.
-pub(crate) fn ignored_options_warning(profile: Profile, nodes: usize) -> Option<String> {
-    if profile == Profile::Standard && nodes == usize::from(NODES) {
+pub(crate) fn ignored_options_warning(profile: Profile, node_count: usize) -> Option<String> {
+    if profile == Profile::Standard && node_count == usize::from(NODES) {
         return None;
     }
 

@@ -1,5 +1,6 @@
 //! Implements `strongroom softhsm on --strict`, which makes the module reject the same calls as the installed
-//! build of SoftHSM. To find out which calls those are, it probes SoftHSM's library and saves a twin.
+//! build of SoftHSM. To find those calls, it runs `strongroom probe` on SoftHSM's library. The result is a
+//! *twin file*, which describes the behavior that the module then imitates.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +14,7 @@ const PIN: &str = "1234";
 const CONFIG_FILE: &str = "softhsm2.conf";
 const TWIN_FILE: &str = "twin.toml";
 
-/// Creates a temporary token with SoftHSM's library, probes it, and returns the content of the twin's file.
+/// Creates a temporary token with SoftHSM's library, probes it, and returns the content of the twin file.
 pub(super) fn probe(library: &Path) -> Result<Vec<u8>, CliError> {
     let temporary = tempfile::tempdir().map_err(softhsm_error)?;
     let directory = temporary.path();

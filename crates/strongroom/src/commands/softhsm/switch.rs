@@ -1,7 +1,8 @@
 //! Replaces SoftHSM's library with Strongroom's module, and restores the library.
 //!
-//! A [`Switch`] stands for one path of SoftHSM's library, and for the files that the mode keeps next to it.
-//! Turning a switch on or off can safely be repeated after an interruption.
+//! A [`Switch`] stands for one path of SoftHSM's library, and for the files that the mode keeps next to it:
+//! the [`Journal`] and the [`side_files`], which include a backup of the library. `on` and `off` are the
+//! subcommands of `strongroom softhsm`. Either can safely be repeated after an interruption.
 
 use std::fs::{self, File};
 use std::io;
@@ -32,23 +33,28 @@ const SYSTEM_LIBRARIES: [&str; 7] = [
 ];
 /// The maximum size of a library or an executable, in MiB.
 const MAX_BINARY_MIB: u64 = 2048;
-/// The file mode of the installed module, of the copy of the command, and of new directories.
+/// The file mode of the installed module, of the copy of `strongroom`, and of new directories.
 const EXECUTABLE: u32 = 0o755;
+/// The mode bits that let the group or other users write.
+const GROUP_OR_OTHERS_WRITE: u32 = 0o022;
+/// The mode bit that lets other users execute a file or traverse a directory.
+const OTHERS_EXECUTE: u32 = 0o001;
+const ROOT_UID: u32 = 0;
 
 /// The state of SoftHSM mode at one library path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     Off,
     On,
-    /// The mode was turned on, but the file at the path isn't Strongroom's module. Either another
-    /// installation has overwritten the module, or `on` was interrupted.
+    /// The mode was turned on, but the file at the path isn't Strongroom's module. Either something else,
+    /// such as a SoftHSM upgrade, has overwritten the module, or `on` was interrupted.
     Replaced,
 }
 
 /// What [`turn_off`] had to leave in place.
-pub(super) struct Restored {
-    /// Whether another installation had overwritten the module. That file is kept, so the library differs
-    /// from the one before `on`.
+pub(super) struct Leftovers {
+    /// Whether something else had overwritten the module. That file is kept instead of being replaced with
+    /// the backup.
     pub(super) was_replaced: bool,
     /// The directories that `on` created, and that are kept because they contain other files.
     pub(super) kept_directories: Vec<PathBuf>,
@@ -57,8 +63,8 @@ pub(super) struct Restored {
 /// The record of what `on` has changed, which `off` uses to undo it. It's saved as JSON next to the library.
 #[derive(Default, Serialize, Deserialize)]
 struct Journal {
-    /// The SHA-256 hashes of the modules that `on` has installed. A file with any other content is never
-    /// overwritten.
+    /// The SHA-256 hashes of the modules that `on` has installed. A file at the library's path is overwritten
+    /// only if it has one of these hashes.
     modules: Vec<String>,
     /// How many of the library's parent directories `on` has created.
     created_folders: usize,
@@ -92,7 +98,8 @@ fn resolve_path_option(path: &Path) -> Result<PathBuf, CliError> {
             return Ok(library);
         }
 
-        // Debian's link doesn't resolve until SoftHSM's package is installed.
+        // Debian's link doesn't resolve until SoftHSM's package is installed, so use the path at which the
+        // package would install the library.
         if path.starts_with("/usr/lib/softhsm")
             && let Some(library) = dpkg::library()
         {
@@ -100,8 +107,8 @@ fn resolve_path_option(path: &Path) -> Result<PathBuf, CliError> {
         }
     }
 
-    // Any other link is replaced itself instead of being followed, because it may point at the system's
-    // library.
+    // Don't follow any other link, but replace the link itself. It may point at the system's library, which
+    // the user didn't name.
     let path = std::path::absolute(path).map_err(file_error("used", path))?;
     Ok(with_canonical_parent(&path).unwrap_or(path))
 }
@@ -118,7 +125,8 @@ pub(super) fn installed() -> Vec<Switch> {
     for path in dpkg::library().into_iter().chain(SYSTEM_LIBRARIES.map(PathBuf::from)) {
         let library = match canonical(&path) {
             Ok(library) => library,
-            // Removing SoftHSM's package can delete the module, but leave the other files that `on` wrote.
+            // Removing SoftHSM's package can delete the module but leave the journal. Include such a path, so
+            // that `off` can still clean up.
             Err(_) if (Switch { library: path.clone() }).journal().exists() => path,
             Err(_) => continue,
         };
@@ -153,14 +161,15 @@ pub(super) fn softhsm_library(switch: &Switch) -> Option<PathBuf> {
     if backup.is_file() { Some(backup) } else { None }
 }
 
-/// Extracts the default paths of the configuration and the tokens that are compiled into SoftHSM's library.
+/// Extracts the default paths that are compiled into SoftHSM's library: those of the configuration file and
+/// the token directory.
 pub(super) fn build_defaults(switch: &Switch) -> BuildDefaults {
     let binary = softhsm_library(switch).and_then(|path| read_binary(&path).ok());
     BuildDefaults::parse(&binary.unwrap_or_default())
 }
 
 /// Returns whether the file at the library's path has the same content as `module`.
-pub(super) fn has_module(switch: &Switch, module: &Path) -> bool {
+pub(super) fn is_same_as_module(switch: &Switch, module: &Path) -> bool {
     read_binary(&switch.library).ok() == read_binary(module).ok()
 }
 
@@ -186,20 +195,23 @@ pub(super) fn check_writable(library: &Path) -> Result<(), CliError> {
 pub(super) fn only_root_can_replace(path: &Path) -> bool {
     path.ancestors().all(|ancestor| {
         os_files::access(ancestor).is_ok_and(|access| {
+            let others_can_write = access.mode & GROUP_OR_OTHERS_WRITE != 0;
             // In a sticky directory such as `/tmp`, other users can add entries but not replace root's.
-            let others_can_write = access.mode & 0o022 != 0;
             let is_sticky_directory = access.mode & STICKY != 0 && ancestor.is_dir();
-            access.owner.id() == Some(0) && (!others_can_write || is_sticky_directory)
+            access.owner.id() == Some(ROOT_UID) && (!others_can_write || is_sticky_directory)
         })
     })
 }
 
 /// Returns whether all users have execute permission for a path and for the directories above it.
 fn is_accessible_to_all(path: &Path) -> bool {
-    path.ancestors().filter_map(|ancestor| os_files::access(ancestor).ok()).all(|access| access.mode & 1 != 0)
+    path.ancestors()
+        .filter_map(|ancestor| os_files::access(ancestor).ok())
+        .all(|access| access.mode & OTHERS_EXECUTE != 0)
 }
 
-/// Installs `module` at the library's path, together with the twin for `--strict`.
+/// Installs `module` at the library's path. `twin` is the file from `--strict` that describes SoftHSM's
+/// behavior, and `command` is the path of the `strongroom` executable.
 ///
 /// Returns the path of the program that the module will run to start daemons: `command`, or a copy of it.
 pub(super) fn turn_on(
@@ -213,17 +225,18 @@ pub(super) fn turn_on(
         let message = format!("{} is Strongroom's own module: name SoftHSM's library", library.display());
         return Err(softhsm_error(message));
     }
-    let module = read_binary(module)?;
+    let module_content = read_binary(module)?;
     let defaults = build_defaults(switch);
 
-    let created_directories = create_parent_directories(library)?;
+    let created_directory_count = create_parent_directories(library)?;
     let _lock = lock(library)?;
-    let mut journal = write_journal_and_divert(switch, created_directories)?;
+    let mut journal = write_journal_and_divert(switch, created_directory_count)?;
 
+    // Back up SoftHSM's library, unless an earlier `on` has already replaced it.
     if journal.is_foreign_file(library) {
         os_files::rename(library, &switch.original()).map_err(file_error("renamed", library))?;
     }
-    journal.record_module(switch, &module)?;
+    journal.record_module(switch, &module_content)?;
 
     // The module is written last, so that a program that loads it finds all the other files.
     let command = install_command(switch, command)?;
@@ -233,7 +246,7 @@ pub(super) fn turn_on(
     }
     files::replace(&switch.defaults_file(), PUBLIC, &defaults.encode())?;
     files::replace(&switch.command_file(), PUBLIC, command.as_os_str().as_encoded_bytes())?;
-    files::replace(library, EXECUTABLE, &module)?;
+    files::replace(library, EXECUTABLE, &module_content)?;
     Ok(command)
 }
 
@@ -248,21 +261,22 @@ fn create_parent_directories(library: &Path) -> Result<usize, CliError> {
 }
 
 /// Writes the journal, or continues the existing one, and then adds dpkg's diversion where it applies.
-fn write_journal_and_divert(switch: &Switch, created_directories: usize) -> Result<Journal, CliError> {
+fn write_journal_and_divert(switch: &Switch, created_directory_count: usize) -> Result<Journal, CliError> {
     let existing = Journal::read(switch)?;
     let is_new = existing.is_none();
     if is_new {
         check_no_side_files(switch)?;
     }
 
-    let journal = existing.unwrap_or(Journal { created_folders: created_directories, ..Journal::default() });
+    let journal =
+        existing.unwrap_or(Journal { created_folders: created_directory_count, ..Journal::default() });
     journal.write(switch)?;
 
     if is_managed_by_dpkg(switch)
-        && let Err(error) = dpkg::set_diverted(switch, true)
+        && let Err(error) = dpkg::add_diversion(switch)
     {
-        // The library may already have a diversion that isn't Strongroom's. A new journal is deleted again,
-        // so that `off` doesn't try to remove that diversion.
+        // The cause may be an existing diversion that isn't Strongroom's. Delete the journal if it was just
+        // created, so that `off` doesn't try to remove that diversion.
         if is_new {
             journal.delete(switch)?;
         }
@@ -271,13 +285,13 @@ fn write_journal_and_divert(switch: &Switch, created_directories: usize) -> Resu
     Ok(journal)
 }
 
-/// Returns the path of the command that the module runs, and copies the command next to the library if
-/// needed.
+/// Returns the path of the `strongroom` executable that the module will run: `command`, or a copy next to the
+/// library.
 ///
 /// Every user who loads a library that root has installed also runs this command. The command must therefore
 /// be as well protected and as accessible as the library, and is copied if it isn't.
 fn install_command(switch: &Switch, command: &Path) -> Result<PathBuf, CliError> {
-    let is_root = os_files::User::current().id() == Some(0);
+    let is_root = os_files::User::current().id() == Some(ROOT_UID);
     let needs_copy = is_root
         && (!only_root_can_replace(command)
             || (!is_accessible_to_all(command) && switch.library.parent().is_some_and(is_accessible_to_all)));
@@ -294,7 +308,7 @@ fn install_command(switch: &Switch, command: &Path) -> Result<PathBuf, CliError>
 
 /// Restores SoftHSM's library, and deletes the files that `on` wrote. Returns `None` if the mode is already
 /// off.
-pub(super) fn turn_off(switch: &Switch) -> Result<Option<Restored>, CliError> {
+pub(super) fn turn_off(switch: &Switch) -> Result<Option<Leftovers>, CliError> {
     let library = &switch.library;
     if !switch.journal().exists() {
         return Ok(None);
@@ -304,7 +318,7 @@ pub(super) fn turn_off(switch: &Switch) -> Result<Option<Restored>, CliError> {
     let _lock = lock(library)?;
     let Some(journal) = Journal::read(switch)? else { return Ok(None) };
 
-    // If an installation has overwritten the module, that file may be a newer SoftHSM, and is kept.
+    // If something else has overwritten the module, keep that file, because it may be a newer SoftHSM.
     let was_replaced = journal.is_foreign_file(library);
     if !was_replaced {
         let result = match os_files::rename(&switch.original(), library) {
@@ -315,13 +329,13 @@ pub(super) fn turn_off(switch: &Switch) -> Result<Option<Restored>, CliError> {
         result.map_err(file_error("restored", library))?;
     }
     if is_managed_by_dpkg(switch) {
-        dpkg::set_diverted(switch, false)?;
+        dpkg::remove_diversion(switch)?;
     }
 
     for file in side_files(switch) {
         remove_file(&file)?;
     }
-    Ok(Some(Restored { was_replaced, kept_directories: journal.delete(switch)? }))
+    Ok(Some(Leftovers { was_replaced, kept_directories: journal.delete(switch)? }))
 }
 
 /// Returns the files that `on` writes next to the library, except for the journal.

@@ -17,7 +17,8 @@ use crate::output::Column::{Fixed, Optional, Wrapped};
 use crate::output::{Output, Row, Text};
 use crate::system::privileges;
 
-/// How long `strongroom softhsm with` waits for a node, which an injected fault may have made hang.
+/// The call timeout of the connection with which `strongroom softhsm with` keeps a daemon alive. It's short
+/// because an injected fault may have made the node hang.
 const KEEP_ALIVE_TIMEOUT_MS: u64 = 200;
 
 /// A token's directory, and the header with its label and serial number.
@@ -52,12 +53,15 @@ fn tokens_of_all_configs(switches: &[Switch], extra_config: Option<PathBuf>) -> 
     files.extend([extra_config, user_config, places::softhsm_config_of_sudo_user()].into_iter().flatten());
 
     let mut directories = BTreeSet::new();
-    for build in switches.iter().map(switch::build_defaults) {
-        // The empty configuration stands for the token directory that is compiled into the library.
-        let configs = files.iter().chain(&build.config).filter_map(|file| Config::read(file).ok());
-        directories.extend(configs.chain([Config::parse(b"")]).map(|config| build.tokens(&config)));
+    for defaults in switches.iter().map(switch::build_defaults) {
+        let configs = files.iter().chain(&defaults.config).filter_map(|file| Config::read(file).ok());
+
+        // An empty configuration selects the token directory that is compiled into the library.
+        let empty_config = Config::parse(b"");
+        directories.extend(configs.chain([empty_config]).map(|config| defaults.tokens(&config)));
     }
 
+    // Unreadable directories and tokens are skipped.
     directories.into_iter().flat_map(|directory| TokenDirectory::list(&directory, drop).unwrap_or_default())
 }
 
@@ -116,15 +120,16 @@ pub(super) fn run_with(name: &str, arguments: &[OsString]) -> Result<Output, Cli
     let daemon = TokenDaemon::new(directory.clone(), header.slot(), &program)
         .map_err(file_error("read", directory.path()))?;
 
-    // If `reach` fails, it has already printed the error on standard error.
+    // `reach` starts the daemon if necessary. It prints its own error, so only the exit code is left to set.
     let Ok(running_daemon) = daemon.reach() else { return Ok(Output::Exit(1)) };
 
-    // The client's connection keeps the daemon running until the command has finished. The request can fail
-    // because of a fault plan, but a loaded plan also keeps the daemon running.
+    // Open a connection, which keeps the daemon running until the command has finished. An error is ignored:
+    // a fault plan can make the request fail, but a loaded plan also keeps the daemon running.
     let client =
         Client::new(ClusterConfig { call_timeout_ms: KEEP_ALIVE_TIMEOUT_MS, ..daemon.client_config()? });
     let _ = client.probe();
 
+    // The command finds the token's cluster through `client.toml`, which is written as the daemon's user.
     let home = privileges::enter(&running_daemon.home)?;
     secrets::lock(&home).and_then(|_lock| client_toml::update(&home))?;
     privileges::leave();
@@ -137,7 +142,8 @@ pub(super) fn run_with(name: &str, arguments: &[OsString]) -> Result<Output, Cli
 
 /// Returns the only token that has `name` as its label or serial number.
 fn find_token(name: &str) -> Result<Token, CliError> {
-    let (parent, mut tokens) = list(switch::find(None).unwrap_or_default().first(), drop)?;
+    let switches = switch::find(None).unwrap_or_default();
+    let (parent, mut tokens) = list(switches.first(), drop)?;
     tokens.retain(|(_, header)| header.name() == name || header.serial == name.as_bytes());
 
     if tokens.len() != 1 {
@@ -156,8 +162,8 @@ fn list(
     switch: Option<&Switch>,
     mut on_unreadable: impl FnMut(String),
 ) -> Result<(PathBuf, Vec<Token>), CliError> {
-    let build = switch.map(Switch::defaults).unwrap_or_default();
-    let parent = build.tokens(&Config::read(&build.config_path()).map_err(softhsm_error)?);
+    let defaults = switch.map(Switch::defaults).unwrap_or_default();
+    let parent = defaults.tokens(&Config::read(&defaults.config_path()).map_err(softhsm_error)?);
     let tokens =
         TokenDirectory::list(&parent, |error| on_unreadable(error.to_string())).map_err(softhsm_error)?;
     Ok((parent, tokens))

@@ -4,15 +4,17 @@ use std::path::absolute;
 
 use serde_json::{Value, json};
 use strongroom_client::{Choice, Config};
+use strongroom_daemon_control::Status;
 use strongroom_daemon_home::Home;
 
 use crate::args::HomeOption;
 use crate::config::lookup;
 use crate::output::Text;
 
-/// The configuration files that would be used in this process's environment.
+/// The configuration files that would be used in this process's environment. Each [`Choice`] has a file's
+/// path, and the reason why that file was selected.
 pub(super) struct Configuration {
-    /// The file of the commands that manage keys and users.
+    /// The file that the commands for keys and users read.
     commands: Option<Choice>,
     /// The file that the PKCS#11 module reads in applications.
     applications: Option<Choice>,
@@ -20,9 +22,9 @@ pub(super) struct Configuration {
 }
 
 impl Configuration {
-    /// Runs the same searches as the key commands and the PKCS#11 module, and checks the files that they
-    /// find.
-    pub(super) fn find(option: &HomeOption, home: &Home, is_daemon_running: bool) -> Self {
+    /// Searches for the files in the same way as the key commands and the PKCS#11 module, and collects
+    /// warnings about them. `running_daemon` is the status of the home directory's daemon, if it's running.
+    pub(super) fn find(option: &HomeOption, home: &Home, running_daemon: Option<&Status>) -> Self {
         let commands = lookup::for_keys(option).ok();
         let applications = lookup::for_module().ok();
 
@@ -40,7 +42,7 @@ impl Configuration {
         {
             errors.extend(lookup::load_as_module(choice).err());
         }
-        if !is_daemon_running && home_config.exists() {
+        if running_daemon.is_none() && home_config.exists() {
             errors.extend(Config::from_file(&home_config).err());
         }
         for error in errors {

@@ -1,4 +1,5 @@
-//! `strongroom status`: describes the daemon, its clusters and their problems.
+//! `strongroom status`: describes the daemon, its clusters and their problems. A [`Problem`] is a condition
+//! that needs the operator's attention, such as a stopped node. The output calls problems *troubles*.
 
 mod configuration;
 mod problems;
@@ -22,8 +23,9 @@ use crate::{args, daemon};
 
 /// Describes the daemon and its clusters.
 ///
-/// With `--check`, this fails if no daemon is running, a cluster is unavailable, a twin can't be loaded, or
-/// there is a problem that [fails the check](Trouble::fails_check).
+/// With `--check`, this fails if no daemon is running, a cluster is unavailable, or a problem
+/// [fails the check](Problem::fails_check). It also fails if a cluster is a *twin*, which imitates another
+/// device, and the file that describes that device can't be loaded.
 pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, CliError> {
     let home = super::enter_home(&arguments.home)?;
     let Some(mut status) = daemon::status(&home)? else { return describe_stopped(arguments, &home) };
@@ -42,16 +44,17 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
         }
     }
 
-    let mut configuration = Configuration::find(&arguments.home, &home, true);
+    let mut configuration = Configuration::find(&arguments.home, &home, Some(&status));
     configuration.warnings.extend(inactive_apis_warning(&home));
-    let has_fast_hashes = daemon::has_fast_password_hashes(&home);
+    let has_fast_password_hashes = daemon::has_fast_password_hashes(&home);
 
     if printer.is_text() {
         problems::mark_disconnected_nodes(&mut status, &problems);
-        let text = text::describe(&status, &problems, &configuration.warnings, &twins, has_fast_hashes);
+        let text =
+            text::describe(&status, &problems, &configuration.warnings, &twins, has_fast_password_hashes);
         Ok(configuration.add_to_text(text).without_json())
     } else {
-        let data = daemon_json(&status, &problems, &twins, has_fast_hashes);
+        let data = daemon_json(&status, &problems, &twins, has_fast_password_hashes);
         Ok(Text::new().with_json(configuration.add_to_json(data)))
     }
 }
@@ -64,7 +67,7 @@ fn describe_stopped(arguments: &args::Status, home: &Home) -> Result<Output, Cli
         return Err(CliError::new(ErrorCode::NoDaemon, message));
     }
 
-    let configuration = Configuration::find(&arguments.home, home, false);
+    let configuration = Configuration::find(&arguments.home, home, None);
     let text = Text::new()
         .warning(format!("No daemon runs in {}. Start one with:", path.display()))
         .copyable(format!("  {}", CommandTarget::of_home(path).command("up")));
@@ -78,7 +81,7 @@ fn daemon_json(
     status: &Status,
     problems: &[ClusterProblems],
     twins: &twin::Twins,
-    has_fast_hashes: bool,
+    has_fast_password_hashes: bool,
 ) -> Value {
     let problems = problems::flatten(problems).map(|(cluster, Problem { severity, text, cause, .. })| {
         json!({ "cluster": cluster, "severity": severity, "text": text, "cause": cause })
@@ -92,7 +95,7 @@ fn daemon_json(
         "pid": status.pid,
         "version": status.version,
         "aws_endpoint": aws_endpoint(status),
-        "insecure_fast_password_hashes": has_fast_hashes,
+        "insecure_fast_password_hashes": has_fast_password_hashes,
         "clusters": status.clusters.iter().map(cluster_json).collect::<Vec<_>>(),
         "troubles": problems.collect::<Vec<_>>(),
         "unserved": unavailable.collect::<Vec<_>>(),
@@ -141,8 +144,8 @@ pub(super) fn aws_ca_bundle(status: &Status) -> Option<PathBuf> {
         return None;
     }
 
-    // An older daemon has no separate CA for the APIs. It uses the customer CA, which has no name
-    // constraints.
+    // An older daemon has no separate CA for the APIs, and uses the customer CA instead. That CA has no name
+    // constraints, so it's only the fallback.
     let api_ca = home.api_ca();
     Some(if api_ca.exists() { api_ca } else { home.customer_ca() })
 }

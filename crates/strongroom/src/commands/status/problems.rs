@@ -1,5 +1,5 @@
-//! Queries the daemon for the problems ([`Problem`]) that `strongroom status` lists, and evaluates them for
-//! `--check`.
+//! Queries the daemon for the problems that `strongroom status` lists, and evaluates them for `--check`. A
+//! [`Problem`] is a condition that needs the operator's attention, such as a stopped node.
 
 use strongroom_daemon_control::{
     About, ClusterProblems, ClusterStatus, ControlRequest, NodeState, NodeStatus, Problem, Severity, Status,
@@ -17,7 +17,7 @@ pub(super) fn query(home: &Home, status: &Status) -> Vec<ClusterProblems> {
         return problems;
     }
 
-    // An older daemon doesn't support the request, but some of its problems can be derived from its status.
+    // An older daemon doesn't support the request, so derive as many problems as possible from its status.
     let unavailable = status.unserved.iter().map(unavailable_cluster_problems);
     unavailable.chain(status.clusters.iter().map(node_problems)).collect()
 }
@@ -93,8 +93,8 @@ pub(super) fn mark_disconnected_nodes(status: &mut Status, problems: &[ClusterPr
     }
 }
 
-/// Returns a warning if the home directory has keys of KMS or Private CA, but the daemon doesn't serve the
-/// AWS APIs through which clients reach them.
+/// Returns a warning if the home directory has KMS or Private CA keys, but the daemon doesn't serve the AWS
+/// APIs through which clients reach them.
 pub(crate) fn inactive_apis_warning(home: &Home) -> Option<String> {
     let apis: Vec<AwsApi> = call(home, ControlRequest::InactiveApis).ok()?;
     if apis.is_empty() {
@@ -112,7 +112,8 @@ pub(crate) fn inactive_apis_warning(home: &Home) -> Option<String> {
     ))
 }
 
-/// Returns a warning if another machine of the installation has a different cluster with the same name.
+/// Returns a warning if another machine that shares this daemon's etcd has a different cluster with the same
+/// name.
 pub(crate) fn name_conflict_warning(home: &Home, cluster: &str) -> Option<String> {
     let problems: Vec<ClusterProblems> = call(home, ControlRequest::Troubles).ok()?;
     let conflict_text = Problem::name_conflict_text(cluster);

@@ -11,20 +11,20 @@ use crate::config::{secrets, twin};
 use crate::output::Column::{Fixed, Label, Wrapped};
 use crate::output::{Row, Text, format_time};
 
-/// With more clusters than this, a terminal lists the nodes only of the clusters that have problems.
+/// If there are more clusters than this, the output on a terminal lists nodes only for those with problems.
 const MAX_DETAILED_CLUSTERS: usize = 2;
-/// A terminal doesn't list the nodes of a cluster that has more nodes than this.
+/// On a terminal, the node table is omitted for a cluster with more nodes than this.
 const MAX_LISTED_NODES: usize = 8;
 /// A problem that is at least this old is shown with its date instead of its age.
 const MAX_RELATIVE_AGE: Duration = Duration::from_secs(24 * 3600);
 
-/// Describes a running daemon and its clusters.
+/// Describes a running daemon and its clusters. `twins` describes the clusters that imitate other devices.
 pub(super) fn describe(
     status: &Status,
     problems: &[ClusterProblems],
     warnings: &[String],
     twins: &twin::Twins,
-    has_fast_hashes: bool,
+    has_fast_password_hashes: bool,
 ) -> Text {
     let affected: Vec<_> = problems.iter().filter(|group| !group.troubles.is_empty()).collect();
     let mut text = headline(status, &affected);
@@ -46,7 +46,7 @@ pub(super) fn describe(
         ("AWS API", super::aws_endpoint(status).as_str().unwrap_or_default().to_owned()),
         ("CA for AWS", super::aws_ca_bundle(status).unwrap_or_default().display().to_string()),
         ("store", status.etcd.clone().unwrap_or_default()),
-        ("passwords", if has_fast_hashes { "insecure fast hashes" } else { "" }.to_owned()),
+        ("passwords", if has_fast_password_hashes { "insecure fast hashes" } else { "" }.to_owned()),
     ])
 }
 
@@ -55,33 +55,34 @@ pub(super) fn add_warnings(text: Text, warnings: &[String]) -> Text {
     warnings.iter().fold(text, |text, warning| text.blank_line().warning(format!("{warning}.")))
 }
 
-/// Starts the text with a line that states whether the daemon or any cluster has a problem.
+/// Starts the text with a line that states whether the daemon or any cluster has a problem. `affected` has an
+/// entry for each cluster with problems, and one for the daemon if it has problems of its own.
 fn headline(status: &Status, affected: &[&ClusterProblems]) -> Text {
-    let clusters = status.clusters.len() + status.unserved.len();
+    let cluster_count = status.clusters.len() + status.unserved.len();
     let is_daemon_affected = affected.iter().any(|group| group.is_of_daemon());
-    let affected_clusters = affected.len() - usize::from(is_daemon_affected);
+    let affected_count = affected.len() - usize::from(is_daemon_affected);
 
     let text = Text::new();
-    if is_daemon_affected && affected_clusters == 0 {
+    if is_daemon_affected && affected_count == 0 {
         return text.warning("Trouble in the daemon.");
     }
-    if clusters == 0 {
+    if cluster_count == 0 {
         return text.paragraph("The daemon runs, but it has no cluster. Create one with `strongroom up`.");
     }
-    if affected_clusters == 0 {
-        let nodes = status.clusters.iter().map(|cluster| cluster.nodes.len()).sum();
+    if affected_count == 0 {
+        let node_count = status.clusters.iter().map(|cluster| cluster.nodes.len()).sum();
         return text.paragraph(format!(
             "No trouble: {} with {}.",
-            pluralize(clusters, "cluster"),
-            pluralize(nodes, "node")
+            pluralize(cluster_count, "cluster"),
+            pluralize(node_count, "node")
         ));
     }
 
     let daemon_prefix = if is_daemon_affected { "the daemon and in " } else { "" };
-    if clusters == 1 {
+    if cluster_count == 1 {
         text.warning(format!("Trouble in {daemon_prefix}the only cluster."))
     } else {
-        text.warning(format!("Trouble in {daemon_prefix}{affected_clusters} of {clusters} clusters."))
+        text.warning(format!("Trouble in {daemon_prefix}{affected_count} of {cluster_count} clusters."))
     }
 }
 
@@ -100,6 +101,7 @@ fn add_clusters(
     });
 
     let is_terminal = text.width().is_some();
+    // This starts as true, so that the first cluster is preceded by a blank line too.
     let mut follows_table = true;
     let mut has_omitted_tables = false;
     for cluster in sorted {
@@ -107,7 +109,7 @@ fn add_clusters(
         let is_relevant = is_affected || clusters.len() <= MAX_DETAILED_CLUSTERS;
         let has_table = !is_terminal || (is_relevant && cluster.nodes.len() <= MAX_LISTED_NODES);
 
-        // Consecutive clusters without tables form one block of lines.
+        // Blank lines set off each table. Consecutive clusters without tables form one block of lines.
         if has_table || follows_table {
             text = text.blank_line();
         }

@@ -1,5 +1,7 @@
 //! Derives advice for an application from a recording of its PKCS#11 calls: which rules it breaks, which of
 //! its habits are slow on a network HSM, and which of its calls a real device would reject.
+//!
+//! An *operation* is a call that produces a result with a key, such as `C_Sign`.
 
 use serde_json::{Value, json};
 use strongroom_explore::ObjectPeak;
@@ -7,16 +9,16 @@ use strongroom_text::format::pluralize;
 
 use super::summary::{Rejection, Summary};
 
-/// The number of calls from which logging in, searching or opening a session can count as a habit.
+/// The minimum number of logins, searches or new sessions that can count as a habit.
 const MIN_REPEATED_CALLS: u64 = 3;
-/// The number of operations from which an application with a single thread is advised to use more.
+/// A single-threaded application is advised to use more threads if it has at least this many operations.
 const MIN_SINGLE_THREAD_OPERATIONS: u64 = 100;
-/// The number of uses from which a session key is treated as long-lived.
+/// A session key is treated as long-lived if it's used at least this many times.
 const MIN_SESSION_KEY_USES: u64 = 100;
-/// The number of session objects in one process from which they may be a leak.
+/// The minimum number of session objects in one process that is reported as a possible leak.
 const MIN_LEAKED_OBJECTS: usize = 100;
-/// A leak also needs this many objects for each session, because a large session pool can hold many objects
-/// without leaking any.
+/// A leak is reported only if there are also this many objects per session, because a large session pool can
+/// hold many objects without leaking any.
 const MIN_LEAKED_OBJECTS_PER_SESSION: usize = 10;
 
 /// One recommendation of `strongroom trace summary`.
@@ -75,7 +77,8 @@ fn repeated_setup(summary: &Summary) -> Vec<Advice> {
         ));
     }
 
-    // The Java provider records each search as a single call of `C_FindObjects`.
+    // The Java provider records no `C_FindObjectsInit`, only one `C_FindObjects` for each search. So count
+    // those calls if the recording has no `C_FindObjectsInit`.
     let has_search_init = summary.functions.contains_key("C_FindObjectsInit");
     let search_function = if has_search_init { "C_FindObjectsInit" } else { "C_FindObjects" };
     if let Some(searches) = repeated_calls(summary, search_function) {
@@ -96,12 +99,12 @@ fn repeated_setup(summary: &Summary) -> Vec<Advice> {
     advice
 }
 
-/// Returns the number of successful calls of a function if the application makes such a call for at least
-/// every other operation.
+/// Returns the number of successful calls of a function if they are a habit: there is at least one such call
+/// for every two operations.
 fn repeated_calls(summary: &Summary, function: &str) -> Option<u64> {
     let calls = summary.successes(function);
     let is_habit = calls >= MIN_REPEATED_CALLS && summary.operations > 0 && calls * 2 >= summary.operations;
-    is_habit.then_some(calls)
+    if is_habit { Some(calls) } else { None }
 }
 
 fn single_thread(summary: &Summary) -> Option<Advice> {
@@ -132,14 +135,14 @@ fn long_lived_session_keys(summary: &Summary) -> Option<Advice> {
 }
 
 fn leaked_session_objects(summary: &Summary) -> Option<Advice> {
-    let ObjectPeak { objects, sessions, line } = summary.session_objects.peak();
-    if objects < MIN_LEAKED_OBJECTS || objects < MIN_LEAKED_OBJECTS_PER_SESSION * sessions {
+    let ObjectPeak { objects: object_count, sessions: session_count, line } = summary.session_objects.peak();
+    if object_count < MIN_LEAKED_OBJECTS || object_count < MIN_LEAKED_OBJECTS_PER_SESSION * session_count {
         return None;
     }
 
     Some(Advice::new(
         "many-session-objects",
-        format!("One process holds {objects} session objects in line {line}, so it may leak them."),
+        format!("One process holds {object_count} session objects in line {line}, so it may leak them."),
         "Call C_DestroyObject after an object's last use. Otherwise it takes up the HSM's memory until its \
          session is closed.",
     ))
@@ -168,6 +171,7 @@ fn cloudhsm_rejections(summary: &Summary) -> impl Iterator<Item = Advice> {
     })
 }
 
+/// Reports the calls that the cluster has rejected because it's a *twin*, which imitates another device.
 fn twin_rejections(summary: &Summary) -> impl Iterator<Item = Advice> {
     summary.twin_rejections.iter().map(|(rejection, calls)| {
         Advice::new(
@@ -178,7 +182,8 @@ fn twin_rejections(summary: &Summary) -> impl Iterator<Item = Advice> {
     })
 }
 
-/// Returns a message for the report of `explore` if AWS CloudHSM would reject some of the recorded calls.
+/// Returns the messages for the report of `explore`: one if AWS CloudHSM would reject some of the recorded
+/// calls, and otherwise none.
 pub(super) fn for_explore(summary: &Summary) -> Vec<String> {
     let rejected: u64 = summary.cloudhsm_rejections.values().map(|occurrences| occurrences.calls).sum();
     if rejected == 0 {

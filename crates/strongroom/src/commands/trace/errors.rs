@@ -1,5 +1,5 @@
-//! `strongroom trace errors`: lists the calls to a cluster that have failed recently. The test kits print
-//! this list when a test fails.
+//! `strongroom trace errors`: lists the recently failed calls to a cluster. Strongroom's libraries for test
+//! frameworks print this list when a test fails.
 
 use serde::Serialize;
 use serde_json::json;
@@ -17,7 +17,7 @@ const FOOTNOTE: &str = "A call that finds no running node is listed when its pro
 
 /// A failed call and the process that made it, which are printed as a single JSON object.
 #[derive(Serialize)]
-struct Listed {
+struct Entry {
     #[serde(flatten)]
     call: FailedCall,
     #[serde(flatten)]
@@ -30,7 +30,7 @@ pub(super) fn list(selection: &ClusterArgs, limit: u16) -> Result<Output, CliErr
     let request = ControlRequest::FailedCallsWithOrigins { cluster: cluster.clone(), limit };
     let calls: Vec<(FailedCall, CallOrigin)> =
         call(&home, request).map_err(map_rejection(ErrorCode::NoCluster))?;
-    let entries: Vec<_> = calls.into_iter().map(|(call, origin)| Listed { call, origin }).collect();
+    let entries: Vec<_> = calls.into_iter().map(|(call, origin)| Entry { call, origin }).collect();
 
     let lines: Vec<String> = entries.iter().map(format_entry).collect();
     let text = if entries.is_empty() {
@@ -41,7 +41,7 @@ pub(super) fn list(selection: &ClusterArgs, limit: u16) -> Result<Output, CliErr
     Ok(text.blank_line().paragraph(FOOTNOTE).with_json(json!({ "calls": entries, "lines": lines })))
 }
 
-fn format_entry(Listed { call, origin }: &Listed) -> String {
+fn format_entry(Entry { call, origin }: &Entry) -> String {
     let FailedCall { age_ms, count, function, mechanism, key, user, result, reason } = call;
     let reason = reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
 
@@ -59,7 +59,7 @@ fn format_entry(Listed { call, origin }: &Listed) -> String {
     }
     details.push(format!("{} s ago", age_ms / 1000));
 
-    // Clients choose some of these strings, and must not be able to add lines or control the reader's
-    // terminal.
+    // Clients choose some of these strings. Replace control characters, so that a client can't add lines or
+    // control the reader's terminal.
     format!("{function} returned {result}{reason} ({})", details.join(", ")).replace(char::is_control, " ")
 }

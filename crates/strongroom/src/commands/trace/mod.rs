@@ -1,6 +1,6 @@
 //! `strongroom trace`: records the calls that applications make to a cluster, and analyzes recordings.
 //!
-//! A recording is a text file with one JSON object for each call.
+//! A *recording* is a text file in which each line is a JSON object that describes one call.
 
 mod advice;
 mod errors;
@@ -52,9 +52,9 @@ pub(crate) fn run(command: &TraceCommand, printer: Printer) -> Result<Output, Cl
 
 /// Prints a cluster's calls until a signal terminates the process, or standard output is closed.
 fn record(home: &Home, cluster: &str) -> Result<Output, CliError> {
-    let mut next = None;
+    let mut next_sequence_number = None;
     loop {
-        let calls = fetch_calls(home, cluster, next)?;
+        let calls = fetch_calls(home, cluster, next_sequence_number)?;
         if calls.lost > 0 {
             let _ = writeln!(
                 io::stderr(),
@@ -71,7 +71,7 @@ fn record(home: &Home, cluster: &str) -> Result<Output, CliError> {
             }
         }
 
-        next = Some(calls.next);
+        next_sequence_number = Some(calls.next);
         thread::sleep(POLL_INTERVAL);
     }
 }
@@ -86,15 +86,15 @@ fn print_lines(lines: &[String]) -> io::Result<()> {
     io::stdout().flush()
 }
 
-/// Returns a cluster's calls from the sequence number `from` on. The request also makes the daemon start or
-/// continue recording, and the first request passes `None`.
+/// Returns a cluster's calls, starting at the sequence number `from`. The request also makes the daemon start
+/// or continue recording. Pass `None` the first time, and afterward the `next` of the previous response.
 fn fetch_calls(home: &Home, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, CliError> {
     let request = ControlRequest::Calls { cluster: cluster.to_owned(), from };
     call(home, request).map_err(map_rejection(ErrorCode::NoCluster))
 }
 
-/// Tells a new daemon to append the AWS calls that it serves to the file in `STRONGROOM_TRACE`, if that is
-/// set.
+/// If `STRONGROOM_TRACE` names a file, tells a new daemon to append the AWS calls that it serves to that
+/// file.
 ///
 /// PKCS#11 calls are recorded inside the application, but an AWS client loads no Strongroom library that
 /// could record its calls.
@@ -129,8 +129,9 @@ fn summarize_file(path: &Path) -> Result<Summary, CliError> {
         }
 
         // An application that was killed, or is still running, may have written only part of its last call.
-        let is_last = !line.ends_with(b"\n") && (length as u64) < MAX_LINE_LEN;
-        if is_last && summary::is_truncated(&line) {
+        // Such a line is skipped instead of being an error.
+        let is_at_end_of_file = !line.ends_with(b"\n") && (length as u64) < MAX_LINE_LEN;
+        if is_at_end_of_file && summary::is_truncated(&line) {
             summary.has_truncated_line = true;
             break;
         }

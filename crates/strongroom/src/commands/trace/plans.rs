@@ -1,6 +1,7 @@
 //! `strongroom trace plans`: lists the fault plans that `explore` would try for a recording.
 //!
-//! The test kits use this command to repeat a single test once for each plan.
+//! A *recording* lists an application's calls, and each *plan* injects a failure into one of them. The test
+//! kits (Strongroom's libraries for test frameworks) use this command to repeat a test once for each plan.
 
 use std::io::{self, Read};
 use std::path::Path;
@@ -25,6 +26,7 @@ const ASSUMED_NODES: usize = 2;
 
 /// Lists the plans for the calls in a recording. The path `-` stands for standard input.
 pub(super) fn from_file(path: &Path, choice: &Choice) -> Result<Output, CliError> {
+    // Read one byte more than the limit, so that `check_length` can detect an oversized recording.
     let mut bytes = Vec::new();
     open_recording(path)
         .and_then(|input| input.take(MAX_RECORDING + 1).read_to_end(&mut bytes))
@@ -46,8 +48,8 @@ pub(super) fn from_live_calls(
     choice: &Choice,
     printer: Printer,
 ) -> Result<Output, CliError> {
-    let first_call = fetch_calls(home, cluster, None)?.next;
-    let nodes = daemon::status(home)?
+    let first_sequence_number = fetch_calls(home, cluster, None)?.next;
+    let node_count = daemon::status(home)?
         .and_then(|status| status.clusters.into_iter().find(|candidate| candidate.name == cluster))
         .map_or(0, |cluster| cluster.nodes.len());
 
@@ -56,13 +58,14 @@ pub(super) fn from_live_calls(
     ));
     printer.print(Ok(text.with_json(json!({ "recording": true }))));
 
-    let recording = record_until_end_of_input(home, cluster, first_call)?;
-    list_plans(&recording, choice, nodes)
+    let recording = record_until_end_of_input(home, cluster, first_sequence_number)?;
+    list_plans(&recording, choice, node_count)
 }
 
 /// Collects a cluster's calls, starting with the sequence number `next`, until standard input is closed.
 fn record_until_end_of_input(home: &Home, cluster: &str, mut next: u64) -> Result<Vec<u8>, CliError> {
-    // The thread disconnects the channel at the end of the input, or after a read error.
+    // Nothing is sent on this channel. The thread signals the end of the input, or a read error, by dropping
+    // the sender.
     let (sender, end_of_input) = mpsc::channel::<()>();
     thread::spawn(move || {
         let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
@@ -80,7 +83,8 @@ fn record_until_end_of_input(home: &Home, cluster: &str, mut next: u64) -> Resul
     }
 }
 
-/// Fetches calls from the sequence number `next` on until the daemon has no more. Returns the next number.
+/// Appends calls to `recording`, starting with the sequence number `next`, until the daemon has no more.
+/// Returns the sequence number at which to continue.
 fn append_new_calls(
     recording: &mut Vec<u8>,
     home: &Home,
@@ -109,7 +113,7 @@ fn append_new_calls(
     }
 }
 
-fn list_plans(recording: &[u8], choice: &Choice, nodes: usize) -> Result<Output, CliError> {
+fn list_plans(recording: &[u8], choice: &Choice, node_count: usize) -> Result<Output, CliError> {
     let recording = Recording::parse_single_cluster(recording);
     if !recording.has_targets() {
         let message = "the recording has no PKCS#11 call that can fail, and no AWS call: record while the \
@@ -124,15 +128,16 @@ fn list_plans(recording: &[u8], choice: &Choice, nodes: usize) -> Result<Output,
             FailureKind::ALL.into_iter().filter(|failure| failure.spec().tried == Tried::ByAll).collect();
     }
 
-    let calls = recording.len();
+    let call_count = recording.len();
     let mut planner = Planner::new(&selection);
-    planner.add(&[recording], None, nodes);
+    let test_name = None;
+    planner.add(&[recording], test_name, node_count);
     let plans = planner.finish();
     plans.check_limit().map_err(|error| CliError::new(ErrorCode::Explore, error.to_string()))?;
 
-    let total = format!("{} for {}", pluralize(plans.required.len(), "plan"), pluralize(calls, "call"));
+    let total = format!("{} for {}", pluralize(plans.required.len(), "plan"), pluralize(call_count, "call"));
     let text = add_table(Text::new(), &plans.required).blank_line().paragraph(total);
-    Ok(text.with_json(json!({ "calls": calls, "plans": plans.required })))
+    Ok(text.with_json(json!({ "calls": call_count, "plans": plans.required })))
 }
 
 /// Appends a table with a row for each plan.

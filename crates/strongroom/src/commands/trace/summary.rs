@@ -1,5 +1,9 @@
 //! `strongroom trace summary`: collects statistics about the calls in a recording, and formats them together
 //! with the advice that follows from them.
+//!
+//! A *recording* has one JSON [`Line`] for each call. Besides the call's result, a line can have a *forecast*
+//! of what AWS CloudHSM would have returned. If the cluster is a *twin*, which imitates another device, the
+//! line also says why that device rejects the call.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +30,7 @@ const OUTPUT_ARGUMENTS: [&str; 5] = ["ciphertext", "signature", "output", "wrapp
 pub(super) struct Summary {
     /// The statistics of each function, by its name.
     pub(super) functions: BTreeMap<String, FunctionSummary>,
+    /// The IDs of the processes that have made calls.
     processes: BTreeSet<u64>,
     /// The threads that have performed operations with keys.
     pub(super) threads: BTreeSet<u64>,
@@ -35,13 +40,15 @@ pub(super) struct Summary {
     pub(super) cloudhsm_rejections: BTreeMap<Rejection, Occurrences>,
     /// The processes that have called `C_GetMechanismList`.
     mechanism_listers: BTreeSet<u64>,
-    /// The number of calls for which CloudHSM's result couldn't be forecast, by the reason.
+    /// The number of calls without a forecast, keyed by the reason why there is none.
     no_forecast: BTreeMap<String, usize>,
     /// The number of calls that a twin has rejected, by the twin's description of the rejection.
     pub(super) twin_rejections: BTreeMap<String, usize>,
-    /// How often each session key was used, by its handle.
+    /// How many times each session key was used, keyed by its handle.
     pub(super) session_key_uses: BTreeMap<u64, u64>,
+    /// Tracks the peak number of session objects.
     pub(super) session_objects: ObjectCounter,
+    /// Collects the violations of PKCS#11's rules.
     pub(super) rules: RuleChecker,
     /// Whether the last line of the recording is incomplete. Its call isn't counted.
     pub(super) has_truncated_line: bool,
@@ -68,7 +75,7 @@ pub(super) struct Rejection {
     pub(super) mechanism: Option<String>,
 }
 
-/// Where and how often a kind of call appears in a recording.
+/// Where a kind of call first appears in a recording, and how many times it appears.
 #[derive(Debug)]
 pub(super) struct Occurrences {
     pub(super) first_line: u64,
@@ -124,28 +131,30 @@ impl Line {
 
     /// Returns the key's handle if the call starts an operation with a session key.
     fn session_key(&self) -> Option<Handle> {
-        // Single-part functions count too, because the Java provider calls no `Init` function, and passes the
-        // key with the operation itself.
+        // Besides `Init` functions, count single-part functions. The Java provider calls no `Init` function,
+        // and passes the key with the operation itself.
         if !matches!(Function::named(&self.function)?.stage(), Stage::Init | Stage::Single) {
             return None;
         }
 
+        // A session object is on a single node, and its handle encodes that location.
         let key = Handle(self.arguments.get("key")?.as_u64()?);
-        matches!(key.location(), ObjectLocation::Node(_)).then_some(key)
+        if matches!(key.location(), ObjectLocation::Node(_)) { Some(key) } else { None }
     }
 }
 
 impl Summary {
-    /// Parses a line of a recording, and adds its call to the statistics. `number` is the line number.
-    pub(super) fn add(&mut self, number: u64, line: &[u8]) -> Result<(), LineError> {
-        // Under `explore`, the test kits write a line with the name of each test between the calls.
+    /// Parses a line of a recording, and adds its call to the statistics.
+    pub(super) fn add(&mut self, line_number: u64, line: &[u8]) -> Result<(), LineError> {
         let text = strongroom_text::decode(line).map_err(LineError::Encoding)?;
+
+        // Skip lines that aren't calls. Under `explore`, the recording also has lines with test names.
         if text.trim().is_empty() || text.trim_start().starts_with("{\"test\":") {
             return Ok(());
         }
         let line: Line = serde_json::from_str(&text).map_err(LineError::Json)?;
 
-        if let Some(call) = RecordedCall::parse(number as usize, &text) {
+        if let Some(call) = RecordedCall::parse(line_number as usize, &text) {
             self.rules.add(&call);
             self.session_objects.add(&call);
         }
@@ -153,10 +162,10 @@ impl Summary {
             *self.twin_rejections.entry(rejection.clone()).or_default() += 1;
         }
 
-        // A length query doesn't use the key. Counting it would count its operation twice.
+        // Skip length queries. The real call follows, so the operation would otherwise be counted twice.
         if !line.is_length_query() {
             self.count_call(&line);
-            self.count_forecast(number, line);
+            self.count_forecast(line_number, line);
         }
         Ok(())
     }
@@ -170,7 +179,7 @@ impl Summary {
             *function.errors.entry(line.result.clone()).or_default() += 1;
         }
 
-        // AWS calls are recorded with process 0, because the daemon doesn't know the client's process.
+        // The process ID 0 isn't counted. It marks AWS calls, whose process the daemon doesn't know.
         if line.process != 0 {
             self.processes.insert(line.process);
         }
@@ -188,8 +197,8 @@ impl Summary {
         self.last_call_time.clone_from(&line.time);
     }
 
-    /// Counts what AWS CloudHSM would do with the call in line `number`.
-    fn count_forecast(&mut self, number: u64, line: Line) {
+    /// Records what AWS CloudHSM would do with a call.
+    fn count_forecast(&mut self, line_number: u64, line: Line) {
         if line.function == Function::C_GetMechanismList.name() {
             self.mechanism_listers.insert(line.process);
         }
@@ -202,7 +211,7 @@ impl Summary {
             let occurrences = self
                 .cloudhsm_rejections
                 .entry(rejection)
-                .or_insert(Occurrences { first_line: number, calls: 0 });
+                .or_insert(Occurrences { first_line: line_number, calls: 0 });
             occurrences.calls += 1;
         }
 
@@ -215,8 +224,8 @@ impl Summary {
     /// break the application.
     fn is_rejection_harmless(&self, line: &Line) -> bool {
         match Function::named(&line.function) {
-            // Many programs query each mechanism in the token's list. CloudHSM's list wouldn't contain the
-            // rejected mechanisms in the first place.
+            // Many programs query each mechanism in the token's list. If this process has fetched the list,
+            // the query is harmless: CloudHSM's list wouldn't contain the mechanism in the first place.
             Some(Function::C_GetMechanismInfo) => self.mechanism_listers.contains(&line.process),
             // Despite this error, `C_GetAttributeValue` returns all the attributes that the object does have.
             Some(Function::C_GetAttributeValue) => {

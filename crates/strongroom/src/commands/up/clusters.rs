@@ -1,5 +1,7 @@
-//! Makes sure that the daemon has a cluster for each token of a seed, and that each cluster has the seed's
-//! keys.
+//! Creates the clusters and keys that a [`Seed`] declares, unless they exist.
+//!
+//! The seed combines the command line with the file from `--seed`, if there is one. It has a [`Token`] for
+//! each cluster.
 
 use strongroom_daemon_control::{BackupInfo, ClusterStatus, ControlRequest, Status, call};
 use strongroom_daemon_home::Home;
@@ -44,11 +46,11 @@ impl<'a> Clusters<'a> {
         for token in &seed.tokens {
             let name = &token.new_cluster.cluster;
 
-            // An unavailable cluster must not be created anew, because that would overwrite its saved
-            // passwords.
+            // Fail if the cluster exists but is unavailable. It would otherwise be treated as missing, and
+            // creating it anew would overwrite its saved passwords.
             daemon::check_available(status, name)?;
             if let Some(cluster) = find_cluster(status, name) {
-                clusters.check_existing(token, cluster)?;
+                clusters.reuse_existing(token, cluster)?;
             } else if let Some(plan) = plan {
                 plan.check_for_new_cluster(name, token.new_cluster.nodes.unwrap_or(DEFAULT_NODES))?;
             }
@@ -70,16 +72,19 @@ impl<'a> Clusters<'a> {
         Ok(clusters)
     }
 
-    /// Fails if an existing cluster differs from the token's options, or has objects that conflict with the
-    /// token's entries in the seed file.
-    fn check_existing(&mut self, token: &'a Token, cluster: &ClusterStatus) -> Result<(), CliError> {
+    /// Prepares to reuse an existing cluster: assigns its slot, updates its saved passwords, and opens a
+    /// loader for the token's keys.
+    ///
+    /// Fails if the cluster differs from the token's options, or has objects that conflict with the token's
+    /// entries in the seed file.
+    fn reuse_existing(&mut self, token: &'a Token, cluster: &ClusterStatus) -> Result<(), CliError> {
         let home = self.home;
         let options = &token.new_cluster;
 
         existing::check_settings(options, home, cluster, self.secrets.get(&options.cluster))?;
         client_toml::assign_slot(home, &options.cluster)?;
         existing::check_quorum(options, home)?;
-        self.warnings.extend(existing::check_passwords(options, home, &mut self.secrets)?);
+        self.warnings.extend(existing::sync_passwords(options, home, &mut self.secrets)?);
 
         self.loaders.extend(token.open(home)?);
         Ok(())
@@ -95,8 +100,8 @@ impl<'a> Clusters<'a> {
                 loader.load()?;
             }
 
-            // Each cluster gets its slot before the next one is created, so that the slots are in the order
-            // of the seed file. Clusters that got their slots together would be sorted by name.
+            // Assign each cluster's slot before creating the next cluster, so that the slots are in the order
+            // of the seed file. Slots that are assigned together would be sorted by the clusters' names.
             if index + 1 < seed.tokens.len() {
                 client_toml::assign_slot(self.home, name)?;
             }
@@ -108,12 +113,13 @@ impl<'a> Clusters<'a> {
         let name = &token.new_cluster.cluster;
 
         if let Err(error) = create(&token.new_cluster, self.home, &mut self.secrets) {
-            // The daemon may have just finished creating the cluster for an earlier `up` that was killed.
+            // The daemon may have just finished creating the cluster for an earlier `up` that was killed. If
+            // so, treat it like any other existing cluster.
             if error.has_code(ErrorCode::ClusterExists)
                 && let Ok(Some(status)) = daemon::status(self.home)
                 && let Some(cluster) = find_cluster(&status, name)
             {
-                return self.check_existing(token, cluster);
+                return self.reuse_existing(token, cluster);
             }
             return Err(error);
         }
@@ -124,7 +130,7 @@ impl<'a> Clusters<'a> {
     }
 
     /// Removes the objects and clusters that this command has created, so that the user can retry with other
-    /// options. Returns `error`, extended by anything that couldn't be removed.
+    /// options. Returns `error`, with a note about anything that couldn't be removed.
     fn roll_back(mut self, mut error: CliError) -> CliError {
         for mut loader in std::mem::take(&mut self.loaders) {
             error = loader.undo(error);

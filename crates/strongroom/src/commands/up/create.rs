@@ -1,4 +1,5 @@
-//! Creates a new cluster for `strongroom up`, together with its users, passwords and approval keys.
+//! Creates a new cluster for `strongroom up`, together with its users and their passwords. If there are
+//! several officers or a quorum, each officer also gets an *approval key*, which signs quorum approvals.
 
 use std::thread;
 
@@ -18,9 +19,8 @@ use crate::tokens::SigningKey;
 
 /// Creates a cluster. Its passwords are saved first, so that a crash can't lose them.
 ///
-/// The daemon may still be creating the same cluster for an earlier `up` that was killed. The repeated
-/// command must then save the same passwords and approval keys, so only those that aren't saved yet are
-/// generated.
+/// Passwords and approval keys that are already saved are reused. The daemon may still be creating the same
+/// cluster for an earlier `up` that was killed, and that cluster will have the saved ones.
 pub(super) fn create(options: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
     let saved = secrets.get(&options.cluster).cloned().unwrap_or_default();
     let mut users = choose_users(options, &saved)?;
@@ -42,8 +42,8 @@ pub(super) fn create(options: &NewCluster, home: &Home, secrets: &mut Secrets) -
     request_cluster(home, secrets, request, options.token_label.clone(), officers)
 }
 
-/// Requests a new cluster from the daemon. The caller must have saved the cluster's passwords in `secrets`,
-/// and they are removed again if the daemon rejects the request.
+/// Requests a new cluster from the daemon. The caller must have saved the cluster's passwords in `secrets`.
+/// If the daemon rejects the request, this function removes them again.
 pub(crate) fn request_cluster(
     home: &Home,
     secrets: &mut Secrets,
@@ -61,7 +61,7 @@ pub(crate) fn request_cluster(
     };
 
     if let Err(error) = call::<()>(home, request) {
-        // After any error other than a rejection, the cluster may exist, so its passwords must be kept.
+        // Remove the passwords only after a rejection. After any other error, the cluster may exist.
         if matches!(error, ControlError::Refused(_)) {
             secrets.remove(&name);
             secrets.save(home)?;
@@ -74,8 +74,8 @@ pub(crate) fn request_cluster(
     seed::remove_public_files(home, &name)
 }
 
-/// Returns the users of a new cluster: those that the options name, else those that an interrupted `up` has
-/// saved, else the default officer and crypto user.
+/// Returns the users of a new cluster. If the options name none, these are the users that an interrupted `up`
+/// has saved, or else the default officer and crypto user. A cluster that starts uninitialized has no users.
 fn choose_users(options: &NewCluster, saved: &ClusterSecrets) -> Result<ClusterSecrets, CliError> {
     if options.uninitialized || options.own_ca {
         return Ok(ClusterSecrets::default());
@@ -116,8 +116,8 @@ fn choose_password<'a>(
         return Ok(UserSecret { username, password, is_unseen: given.is_from_stdin() });
     }
 
-    // A saved password is reused only if it was generated. It could also be one that the user chose for a
-    // deleted cluster, which may be weak or not meant to be printed.
+    // Reuse a saved password only if it was generated. A password that the user chose for a deleted cluster
+    // may be weak, or not meant to be printed. `is_unseen` marks the passwords that `up` must not print.
     let password = match saved_users.into_iter().find(|saved| saved.username == username) {
         Some(saved) if !saved.is_unseen && password::looks_generated(name, &saved.password) => {
             saved.password.clone()
@@ -127,10 +127,10 @@ fn choose_password<'a>(
     Ok(UserSecret { username, password, is_unseen: false })
 }
 
-/// Stores an approval key for each officer in `users`, and returns the officers' part of the daemon request.
+/// Assigns an approval key to each officer in `users`, and returns the officers' settings for the request to
+/// the daemon.
 ///
-/// Returns `None` if `admin` is the only officer and there is no quorum, because no approvals are needed
-/// then.
+/// Returns `None` if `admin` is the only officer and there is no quorum, because that needs no approvals.
 fn assign_approval_keys(
     options: &NewCluster,
     home: &Home,

@@ -17,8 +17,8 @@ use crate::config::secrets::{ClusterSecrets, Secrets};
 use crate::error::CliError;
 use crate::input::password::PORTABLE_PIN_LEN;
 
-/// Returns the members that every description has. They include the PINs of all crypto users whose passwords
-/// are saved: see [`redact_hidden_pins`].
+/// Returns a JSON object with the members that every description has. It includes the PINs of all crypto
+/// users whose passwords are saved, so pass it through [`redact_hidden_pins`] before showing it to a user.
 pub(super) fn describe(
     home: &Home,
     module: &Path,
@@ -66,8 +66,8 @@ fn node_json(node: &NodeStatus) -> Value {
     })
 }
 
-/// Returns warnings about anything that could make an application use the wrong token or user, or fail to log
-/// in, and about options that have no effect.
+/// Returns warnings about options that have no effect, and about anything that could make an application use
+/// the wrong token or user, or fail to log in.
 pub(super) fn warnings(
     options: &NewCluster,
     status: &Status,
@@ -82,6 +82,7 @@ pub(super) fn warnings(
         warnings.push(format!("{problem}. {hint}"));
     }
 
+    // `first_crypto_user` is set only if that user's saved password turned out to be wrong, and was removed.
     if let Some(user) = secrets.and_then(|secrets| secrets.first_crypto_user.as_ref()) {
         warnings.push(format!(
             "The first crypto user, {user}, has changed the password: add `--crypto-user {user}:-` to save it"
@@ -112,8 +113,9 @@ pub(super) fn add_warnings(description: &mut Value, warnings: impl IntoIterator<
     }
 }
 
-/// Replaces the PINs that must not be printed with null. These are the PINs whose passwords the user has
-/// typed at a prompt or passed on standard input.
+/// Replaces *hidden* PINs with null, also in the descriptions of the other tokens. A PIN is hidden if the
+/// user has typed its password at a prompt or passed it on standard input, or if the password is no longer
+/// saved.
 pub(crate) fn redact_hidden_pins(home: &Home, mut description: Value) -> Result<Value, CliError> {
     for token in description.get_mut("other_tokens").and_then(Value::as_array_mut).into_iter().flatten() {
         *token = redact_hidden_pins(home, token.take())?;

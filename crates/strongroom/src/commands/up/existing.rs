@@ -14,7 +14,7 @@ use crate::config::twin;
 use crate::error::{CliError, ErrorCode};
 use crate::input::password::{self, PasswordArg};
 
-/// A user whom an option of `up` names.
+/// A user that is named in an option of `up`, such as `--crypto-user`.
 struct RequestedUser {
     role: Role,
     name: UserName,
@@ -25,6 +25,7 @@ struct RequestedUser {
 }
 
 impl RequestedUser {
+    /// Reads the option's password, which may consume a line of standard input.
     fn read(role: Role, name: UserName, password: Option<&PasswordArg>) -> Result<Self, CliError> {
         Ok(Self {
             role,
@@ -47,12 +48,15 @@ pub(super) fn check_settings(
     if let Some(nodes) = options.nodes
         && usize::from(nodes) != cluster.nodes.len()
     {
-        return Err(conflict(name, &format!("it has {} nodes, not {nodes}", cluster.nodes.len())));
+        return Err(conflict_error(name, &format!("it has {} nodes, not {nodes}", cluster.nodes.len())));
     }
     if let Some(label) = &options.token_label
         && *label != cluster.label
     {
-        return Err(conflict(name, &format!("its token's label is {:?}, not {label:?}", cluster.label)));
+        return Err(conflict_error(
+            name,
+            &format!("its token's label is {:?}, not {label:?}", cluster.label),
+        ));
     }
 
     check_profile(options, home, cluster)?;
@@ -62,12 +66,12 @@ pub(super) fn check_settings(
     {
         let difference =
             if allows_reset { "it forbids password resets" } else { "it allows password resets" };
-        return Err(conflict(name, difference));
+        return Err(conflict_error(name, difference));
     }
 
     let has_users = saved.is_some_and(|saved| *saved != ClusterSecrets::default());
     if has_users && (options.uninitialized || options.own_ca) {
-        return Err(conflict(name, "it has users"));
+        return Err(conflict_error(name, "it has users"));
     }
     Ok(())
 }
@@ -75,13 +79,17 @@ pub(super) fn check_settings(
 /// Checks `--profile`, and the options that refine the `cloudhsm` profile.
 fn check_profile(options: &NewCluster, home: &Home, cluster: &ClusterStatus) -> Result<(), CliError> {
     let name = &cluster.name;
+    // A twin is a cluster that imitates another device. Only such a cluster has a title.
     let twin_title = twin::describe_all(home).get(name).and_then(twin::title);
     match (&options.profile, twin_title) {
         (Some(ProfileArg::Twin(_)), None) if home.twin_files(name).is_empty() => {
-            return Err(conflict(name, &format!("it isn't a twin, and has the profile {}", cluster.profile)));
+            return Err(conflict_error(
+                name,
+                &format!("it isn't a twin, and has the profile {}", cluster.profile),
+            ));
         }
         (Some(ProfileArg::BuiltIn(_)), Some(title)) => {
-            return Err(conflict(name, &format!("it's a {title}")));
+            return Err(conflict_error(name, &format!("it's a {title}")));
         }
         _ => {}
     }
@@ -89,10 +97,12 @@ fn check_profile(options: &NewCluster, home: &Home, cluster: &ClusterStatus) -> 
     if let Some(profile) = options.node_profile()
         && profile != cluster.profile
     {
-        return Err(conflict(name, &format!("its profile is {}, not {profile}", cluster.profile)));
+        return Err(conflict_error(name, &format!("its profile is {}, not {profile}", cluster.profile)));
     }
+
+    // Applying the options to the cluster's current settings must change nothing.
     if options.cloudhsm_options(cluster.cloudhsm_options) != cluster.cloudhsm_options {
-        return Err(conflict(name, "its HSM type, mode or quirks differ"));
+        return Err(conflict_error(name, "its HSM type, mode or quirks differ"));
     }
     Ok(())
 }
@@ -107,18 +117,17 @@ pub(super) fn check_quorum(options: &NewCluster, home: &Home) -> Result<(), CliE
             && value != requested
         {
             let difference = format!("its quorum value for {service} is {value}, not {requested}");
-            return Err(conflict(&options.cluster, &difference));
+            return Err(conflict_error(&options.cluster, &difference));
         }
     }
     Ok(())
 }
 
-/// Verifies the saved passwords and those in the options, because users can change their passwords, for
-/// example with `C_SetPIN`.
+/// Brings the saved passwords up to date, because users can change their passwords, for example with
+/// `C_SetPIN`. Removes the saved passwords that have become wrong, and saves correct ones from the options.
 ///
-/// Saved passwords that have become wrong are removed, and correct ones from the options are saved. Returns
-/// warnings for the user.
-pub(super) fn check_passwords(
+/// Returns warnings for the user. Fails if an option names an unknown user or has a wrong password.
+pub(super) fn sync_passwords(
     options: &NewCluster,
     home: &Home,
     secrets: &mut Secrets,
@@ -137,7 +146,7 @@ pub(super) fn check_passwords(
 
     let mut warnings = Vec::new();
     for user in requested_users {
-        warnings.extend(check_user(home, cluster, user, secrets)?);
+        warnings.extend(verify_and_save_password(home, cluster, user, secrets)?);
     }
 
     if secrets.get(cluster) != before.as_ref() {
@@ -146,8 +155,8 @@ pub(super) fn check_passwords(
     Ok(warnings)
 }
 
-/// Returns the users that the options name. Each password can be a line of standard input, so they are read
-/// in the same order as for a new cluster.
+/// Returns the users that the options name. Passwords can come from successive lines of standard input, so
+/// they are read in the same order as for a new cluster.
 fn read_requested_users(options: &NewCluster) -> Result<Vec<RequestedUser>, CliError> {
     let mut users = Vec::new();
     if let Some(password) = &options.officer_password {
@@ -164,14 +173,14 @@ fn read_requested_users(options: &NewCluster) -> Result<Vec<RequestedUser>, CliE
 
 /// Checks that a user exists and has the requested password, and records that password in `secrets`. Returns
 /// a warning if the user's password remains unsaved.
-fn check_user(
+fn verify_and_save_password(
     home: &Home,
     cluster: &str,
     RequestedUser { role, name, mut password, is_password_hidden }: RequestedUser,
     secrets: &mut Secrets,
 ) -> Result<Option<String>, CliError> {
-    // When `up` created the cluster, it removed any byte-order mark and line ending from the password. The
-    // same option must match again when `up` is repeated.
+    // When `up` created the cluster, it trimmed any byte-order mark and line ending from the password. If the
+    // trimmed password is the saved one, use it here too, so that repeating the same `up` succeeds.
     let saved = secrets.user_mut(cluster, role, &name).map(|saved| Zeroizing::new(saved.password.clone()));
     if let Some(password) = &mut password
         && saved == Some(password::trimmed(password))
@@ -179,7 +188,8 @@ fn check_user(
         *password = password::trimmed(password);
     }
 
-    // The caller has already verified the saved passwords.
+    // The caller has already verified the saved passwords, so skip the daemon's check if the user has a saved
+    // password and the option doesn't give a different one.
     let given = password.as_ref().map(|password| password.as_str());
     let is_verified = saved.as_ref().is_some_and(|saved| given.is_none_or(|given| given == **saved));
     let result =
@@ -188,7 +198,7 @@ fn check_user(
     match (result, password) {
         (PasswordCheck::NoUser, _) => {
             let hint = format!("create one with `strongroom user create --cluster {cluster}`");
-            Err(conflict(cluster, &format!("it has no {role} {name} ({hint})")))
+            Err(conflict_error(cluster, &format!("it has no {role} {name} ({hint})")))
         }
         (_, None) if saved.is_none() && role == Role::CryptoUser => {
             Ok(unsaved_password_warning(cluster, &name, secrets))
@@ -201,7 +211,7 @@ fn check_user(
             Ok(None)
         }
         // The manual tells the officers of a quorum to change their passwords and to remove them from
-        // `secrets.json`. Repeating the original `up` must still succeed after that.
+        // `secrets.json`. Repeating the original `up` must still succeed after that, so only warn.
         (PasswordCheck::Wrong, Some(_))
             if role == Role::Admin && saved.is_none() && requires_quorum(home, cluster)? =>
         {
@@ -217,7 +227,7 @@ fn requires_quorum(home: &Home, cluster: &str) -> Result<bool, CliError> {
     Ok(secrets::quorum_settings(home, cluster)?.smallest_quorum().is_some())
 }
 
-/// Returns the warning for a crypto user whose PIN `up` can't print because the password isn't saved. Returns
+/// Returns a warning that `up` can't print a crypto user's PIN, because the password isn't saved. Returns
 /// `None` for the first crypto user, who gets a separate warning in the cluster's description.
 fn unsaved_password_warning(cluster: &str, name: &UserName, secrets: &Secrets) -> Option<String> {
     if secrets.first(cluster, Role::CryptoUser).as_ref() == Some(name) {
@@ -226,8 +236,8 @@ fn unsaved_password_warning(cluster: &str, name: &UserName, secrets: &Secrets) -
     Some(format!("The password of {name} isn't saved: add `--crypto-user {name}:-` to save it"))
 }
 
-/// Has the daemon check that a user exists and, if `password` is set, that the password is correct. This
-/// isn't done with a login, because an outdated password would count toward the user's lockout.
+/// Has the daemon check that a user exists and, if `password` is set, that the password is correct. A login
+/// isn't used for this, because an outdated password would count toward the user's lockout.
 fn verify_password(
     home: &Home,
     cluster: &str,
@@ -245,11 +255,11 @@ fn wrong_password_error(cluster: &str, role: Role, name: &UserName) -> CliError 
     let is_first_officer = role == Role::Admin && *name == UserName::first_officer();
     let user = if is_first_officer { "the officer" } else { name.as_str() };
     let hint = format!("change it with `strongroom user change-password --cluster {cluster}`");
-    conflict(cluster, &format!("{user} has another password ({hint})"))
+    conflict_error(cluster, &format!("{user} has another password ({hint})"))
 }
 
 /// Returns the error for an existing cluster that differs from the options in the described way.
-fn conflict(cluster: &str, difference: &str) -> CliError {
+fn conflict_error(cluster: &str, difference: &str) -> CliError {
     let message = format!(
         "cluster {cluster} already exists, and {difference}. `up` doesn't change an existing cluster: choose \
          another --cluster or --home"

@@ -2,6 +2,9 @@
 //!
 //! The command is idempotent: it leaves a running daemon and an existing cluster unchanged. `run` and
 //! `explore` create their clusters with the same functions, [`provision`] and [`activate`].
+//!
+//! A [`Seed`] lists the clusters and keys to create. It combines the command line with the file from
+//! `--seed`, if there is one. A cluster's *description* is the JSON that `up` prints; see [`description`].
 
 mod clusters;
 mod create;
@@ -55,7 +58,12 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliE
 
     let description = start(arguments, &seed, kms_seed.as_ref(), &home, &module)?;
     let mut description = redact_hidden_pins(&home, description)?;
-    ClusterOptions::new(seed.first(), &[]).report_to_outer_run(&home);
+
+    // If a test under `run` or `explore` has started this command, tell the outer command which options
+    // apply.
+    let client_options = [];
+    ClusterOptions::new(seed.first(), &client_options).report_to_outer_run(&home);
+
     for (name, url) in start_monitoring(&home, arguments.console, arguments.metrics)? {
         description[name] = url;
     }
@@ -65,7 +73,9 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliE
     add_warnings(&mut description, inactive_apis_warning(&home));
 
     let mut text = text::describe(&description);
-    if arguments.new_cluster.own_ca && client_toml::anchor_file(&home, cluster)?.is_none() {
+    let awaits_certificate =
+        arguments.new_cluster.own_ca && client_toml::anchor_file(&home, cluster)?.is_none();
+    if awaits_certificate {
         text = text::add_certificate_step(text, cluster);
     }
 
@@ -81,9 +91,10 @@ fn start(
     home: &Home,
     module: &Path,
 ) -> Result<Value, CliError> {
+    home.prepare()?;
+
     // Without the lock, two concurrent commands would both generate passwords, and one would save passwords
     // that the cluster doesn't have.
-    home.prepare()?;
     let _lock = secrets::lock(home)?;
 
     let options = StartOptions {
@@ -100,7 +111,7 @@ fn start(
             call::<()>(home, request).map_err(map_rejection(ErrorCode::Store))?;
         }
 
-        // The user may have just removed the reason why a cluster is unavailable, such as a full disk.
+        // Retry opening unavailable clusters. The user may have just removed the cause, such as a full disk.
         if !status.unserved.is_empty() {
             status = call(home, ControlRequest::RetryUnserved)?;
         }
@@ -113,8 +124,9 @@ fn start(
     }
 
     let after_start = |status| {
-        // The daemon that responds doesn't necessarily have the requested options: another daemon may have
-        // been starting already, or the systemd unit may not pass the options on.
+        // Check the options of the daemon that has responded: another daemon may have been starting already,
+        // or the systemd unit may not pass the options on. `aws_env_credentials` is left out, because it
+        // fails the check for any running daemon.
         check_daemon_options(StartOptions { aws_env_credentials: false, ..options }, &status, home)?;
         populate(arguments, seed, kms_seed, home, module, &status)
     };
@@ -163,8 +175,8 @@ fn wait_in_foreground(home: &Home, output: Output, printer: Printer) -> Result<O
     Ok(Output::Nothing)
 }
 
-/// Starts the servers for `--console` and `--metrics`, and returns the members with their URLs for the
-/// cluster's description. Returns no members if neither option is set.
+/// Starts the servers for `--console` and `--metrics`, and returns their URLs as `(name, URL)` members for
+/// the cluster's description. Returns an empty list if neither option is set.
 pub(super) fn start_monitoring(
     home: &Home,
     has_console: bool,
@@ -179,7 +191,8 @@ pub(super) fn start_monitoring(
     Ok(vec![("console", console::url(&status)), ("metrics", console::metrics_url(&status))])
 }
 
-/// Creates or checks the clusters of a seed in a running daemon, and installs their twin and fault plan.
+/// Creates or checks the clusters of a seed in a running daemon. Installs the fault plan in each, and the
+/// *twin file* if `--profile` names one, which makes the cluster imitate another device.
 ///
 /// Returns the JSON description of the first cluster. Those of the other clusters are in its member
 /// `other_tokens`.
@@ -192,6 +205,7 @@ pub(super) fn provision(
 ) -> Result<Value, CliError> {
     let twin_file = TwinFile::read(seed.first())?;
     let Clusters { secrets, mut warnings, created, .. } = Clusters::ensure(home, seed, plan, status)?;
+    // Under `explore`, new clusters become part of the current run.
     for name in created {
         own_clusters::adopt(home, name)?;
     }
@@ -222,8 +236,8 @@ pub(super) fn provision(
     Ok(description)
 }
 
-/// Applies `--capacity`, `--listen` and `--remote-faults` to an existing cluster, and returns its
-/// description. These options last only until the daemon exits.
+/// Applies `--capacity`, `--listen` and `--remote-faults` to an existing cluster, assigns its slot in
+/// `client.toml`, and returns its description. The three options last only until the daemon exits.
 pub(super) fn activate(
     home: &Home,
     module: &Path,

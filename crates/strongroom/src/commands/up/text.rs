@@ -12,19 +12,20 @@ use crate::system::files::quoted;
 
 /// Converts the JSON description of a cluster into text.
 pub(crate) fn describe(cluster: &Value) -> Text {
-    let name = string(&cluster["cluster"]);
+    let name = as_str_or_empty(&cluster["cluster"]);
     let nodes = pluralize(elements(&cluster["nodes"]).count(), "node");
-    let profile =
-        twin::title(&cluster["twin"]).unwrap_or_else(|| format!("profile {}", string(&cluster["profile"])));
+    let profile = twin::title(&cluster["twin"])
+        .unwrap_or_else(|| format!("profile {}", as_str_or_empty(&cluster["profile"])));
     let heading = paragraph(format!("Cluster {name} is running: {nodes}, {profile}."));
 
-    // `STRONGROOM_HOME` is suggested unless `STRONGROOM_CONFIG` is already set. An exported
-    // `STRONGROOM_CONFIG` would also override the `STRONGROOM_HOME` of the next cluster that the user starts.
+    // Prefer suggesting `STRONGROOM_HOME`: an exported `STRONGROOM_CONFIG` would override the home directory
+    // of the next cluster that the user starts. But if `STRONGROOM_CONFIG` is already set, it takes
+    // precedence, so it's the one to change.
     let export = match env::var_os("STRONGROOM_CONFIG") {
-        Some(_) => command_to_export("STRONGROOM_CONFIG", string(&cluster["config"])),
-        None => command_to_export("STRONGROOM_HOME", string(&cluster["home"])),
+        Some(_) => command_to_export("STRONGROOM_CONFIG", as_str_or_empty(&cluster["config"])),
+        None => command_to_export("STRONGROOM_HOME", as_str_or_empty(&cluster["home"])),
     };
-    let module = quoted(string(&cluster["module"]));
+    let module = quoted(as_str_or_empty(&cluster["module"]));
 
     add_warnings(heading, cluster)
         .blank_line()
@@ -44,6 +45,7 @@ pub(super) fn add_certificate_step(text: Text, cluster: &str) -> Text {
 }
 
 fn add_warnings(mut text: Text, cluster: &Value) -> Text {
+    // A twin imitates another device, except for the behaviors that would weaken keys.
     let overridden: Vec<_> = strings(&cluster["twin"]["overridden"]).collect();
     if !overridden.is_empty() {
         let overridden = overridden.join(", ");
@@ -51,7 +53,7 @@ fn add_warnings(mut text: Text, cluster: &Value) -> Text {
             .paragraph(format!("These answers would weaken keys, and need --weak-defaults: {overridden}."));
     }
     if cluster["saved_quorum"] == true {
-        text = text.paragraph(secrets::saved_quorum_note(string(&cluster["cluster"])));
+        text = text.paragraph(secrets::saved_quorum_note(as_str_or_empty(&cluster["cluster"])));
     }
 
     for warning in strings(&cluster["warnings"]) {
@@ -67,7 +69,7 @@ fn add_warnings(mut text: Text, cluster: &Value) -> Text {
 /// Returns the connection details as pairs of label and value. A detail that doesn't apply to the cluster has
 /// an empty value, and isn't printed.
 fn fields(cluster: &Value) -> Vec<(&'static str, String)> {
-    let member = |name: &str| string(&cluster[name]).to_owned();
+    let member = |name: &str| as_str_or_empty(&cluster[name]).to_owned();
     let officer = cluster["officer"]["password_file"]
         .as_str()
         .map(|file| format!("admin. All passwords are saved in {file}"));
@@ -102,13 +104,13 @@ fn fields(cluster: &Value) -> Vec<(&'static str, String)> {
 fn describe_pin(user: &Value) -> String {
     match user["pin"].as_str() {
         Some(pin) => pin.to_owned(),
-        None => format!("{}:PASSWORD, with the password that you gave", string(&user["username"])),
+        None => format!("{}:PASSWORD, with the password that you gave", as_str_or_empty(&user["username"])),
     }
 }
 
 fn describe_token(token: &Value) -> String {
-    let label = quoted_label(string(&token["token_label"]));
-    let cluster = string(&token["cluster"]);
+    let label = quoted_label(as_str_or_empty(&token["token_label"]));
+    let cluster = as_str_or_empty(&token["cluster"]);
     let pin = describe_pin(&token["crypto_users"][0]);
     format!("{label} in slot {}, cluster {cluster}, PIN {pin}", token["slot"])
 }
@@ -152,8 +154,8 @@ fn pkcs11_tool_arguments(cluster: &Value) -> String {
     let generate = "--keypairgen --key-type EC:prime256v1 --label first --id f1";
 
     match cluster["profile"].as_str() {
-        // CloudHSM's key availability check requires a token key to be on two nodes, so the example for a
-        // single node generates no key.
+        // With the `cloudhsm` profile, a token key can be used only if two nodes have it. So the example for
+        // a cluster without a second node lists objects instead of generating a key.
         Some("cloudhsm") if cluster["nodes"][1].is_null() => format!("{login} --session-rw --list-objects"),
         Some("cloudhsm") => format!("{login} --session-rw {generate} --usage-sign --private"),
         Some("strict") => format!("{login} {generate} --usage-sign"),
@@ -162,7 +164,7 @@ fn pkcs11_tool_arguments(cluster: &Value) -> String {
 }
 
 /// Returns a JSON string's content, or the empty string for a missing member.
-fn string(value: &Value) -> &str {
+fn as_str_or_empty(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 

@@ -18,8 +18,8 @@ use crate::system::files::read_key_file;
 
 /// Sets up a second factor for the logged-in user, who must sign the challenges in `token_file`.
 ///
-/// With `change_password`, the command also prompts for a new password. `change_quorum` allows replacing a
-/// key that the user has already registered.
+/// With `change_password`, the command also prompts for a new password and sets it. `change_quorum` (the
+/// option `--change-quorum`) allows replacing a key that the user has already registered.
 pub(super) fn register(
     sessions: &SessionManager,
     user: &User,
@@ -33,8 +33,10 @@ pub(super) fn register(
         check_has_no_key(&session, user)?;
     }
 
+    // The new password has no command-line option, so it comes from a prompt.
+    let password_option = None;
     let new_password =
-        if change_password { Some(password::read_new("the new password", None)?) } else { None };
+        if change_password { Some(password::read_new("the new password", password_option)?) } else { None };
     let proof =
         prompt_for_signatures(&session, ChallengeKind::Registration, user.role, &user.username, token_file)?;
     let public_key_file = prompt::ask_path("Enter public key PEM file path")?;
@@ -45,8 +47,9 @@ pub(super) fn register(
 
     let mut password_file = None;
     if let Some(password) = new_password {
+        let extras = Extras::default();
         password_file =
-            set_password(&session, user, &password, None, &Extras::default(), Request::ChangePassword)
+            set_password(&session, user, &password, password_option, &extras, Request::ChangePassword)
                 .map_err(|error| error.after_success("the second factor is set up"))?;
     }
 

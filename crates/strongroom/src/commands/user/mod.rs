@@ -46,6 +46,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &UserCommand) -> Result<Ou
             deregister: _,
             approval,
         }) => match token {
+            // The command line has either `--token` or `--deregister`.
             Some(token) => mfa::register(sessions, user, token, *change_password, *change_quorum),
             None => mfa::deregister(sessions, user, approval),
         },
@@ -119,8 +120,10 @@ fn change_password(
     Ok(password_output(text, user_json(user.role, &user.username), password_file))
 }
 
-/// Changes a user's password in the cluster and in `secrets.json`. For `option` and the result, see
-/// [`update_saved_password`].
+/// Changes a user's password in the cluster, and in `secrets.json` if it's saved there. Returns that file's
+/// path if it was updated.
+///
+/// `option` is the command-line option that supplied the password, or `None` if the user was prompted.
 fn set_password(
     session: &Session,
     user: &User,
@@ -143,8 +146,8 @@ fn set_password(
         option,
     )?;
 
-    // Changing a password invalidates the user's logins, so the session logs in again. This fails for a user
-    // with a second factor, whose next command then asks for a login.
+    // Changing a password invalidates the user's logins, so log in again. An error is ignored: a user with a
+    // second factor can't log in with the password alone, and the next command will ask for a login.
     if is_own_password {
         let _ = session.log_in(user.role, user.username.clone(), password, None);
     }
@@ -175,8 +178,8 @@ fn update_saved_password(
     result.map(Option::flatten).map_err(|error| error.after_success("the password was changed"))
 }
 
-/// Finishes the output of a command that may have changed a password. If the new password was saved in
-/// `password_file`, the output says so.
+/// Builds the output of a command that may have changed a password. If the new password was saved in
+/// `password_file`, the output mentions that file.
 fn password_output(text: Text, mut data: Value, password_file: Option<PathBuf>) -> Output {
     let Some(file) = password_file else { return text.with_json(data) };
 
@@ -225,8 +228,10 @@ fn user_row(user: &Value) -> Row {
     Row::new(&[&name, &role, &locked, &mfa, &quorum, &coverage]).highlighted(has_problem)
 }
 
-/// Copies a user to a clone of the cluster. If the source is also the destination, the cluster gets a single
-/// `ReplicateUser` request instead.
+/// Copies a user to a clone of the cluster, which is a cluster restored from the same backup. The user is
+/// transferred *masked*, that is, encrypted with a key that the clones share.
+///
+/// If source and destination are the same cluster, the user is copied to the nodes that missed its changes.
 fn replicate(
     sessions: &SessionManager,
     user: &User,
@@ -268,9 +273,10 @@ fn query_user(session: &Session, user: &User) -> Result<Option<UserInfo>, CliErr
 fn read_new_password(session: &Session, arguments: &UserWithPassword) -> Result<Zeroizing<String>, CliError> {
     let UserWithPassword { user, password, approval } = arguments;
 
-    // Report a missing quorum approval before the user types a password for nothing. Under the name
-    // `cloudhsm-cli`, the prompt has to come first, because scripts written for AWS's tool wait for it.
+    // Report a missing quorum approval before the user types a password for nothing. When this program runs
+    // as `cloudhsm-cli`, the prompt must come first instead, because scripts for AWS's tool wait for it.
     let checks_before_prompt = password.is_none() && !cloudhsm_cli::is_invoked();
+    // Changing one's own password needs no approval.
     if checks_before_prompt && approval.approval.is_none() && session.require_login()?.user != user.username {
         session.check_users_need_no_approval()?;
     }

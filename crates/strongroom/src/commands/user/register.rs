@@ -18,7 +18,7 @@ use crate::session::{Session, SessionManager};
 use crate::system::files::read_key_file;
 use crate::tokens::{SigningKey, read_signed_challenges};
 
-/// Registers a public key whose challenges the user has already signed, as in cloudhsm-cli.
+/// Registers a public key as cloudhsm-cli does, with challenges that the user has signed beforehand.
 pub(super) fn with_signed_token(
     sessions: &SessionManager,
     access: &Access,
@@ -53,7 +53,7 @@ fn register(session: &Session, key: OwnKey) -> Result<Output, CliError> {
     let logged_in = session.require_login()?;
     session.execute(&Extras::default(), &Request::RegisterQuorumKey(key))?;
 
-    // The new key replaces any approval key that `up` has saved, so the saved key is removed.
+    // The new key replaces any approval key that `up` has saved in `secrets.json`, so remove the saved key.
     Secrets::update(session.home(), |secrets| {
         secrets.set_approval_key(session.cluster(), &logged_in.user, None)
     })

@@ -12,9 +12,10 @@ use crate::output::{Output, paragraph};
 
 /// Resets a password through the daemon's control socket, which only the daemon's owner can use.
 pub(super) fn run(arguments: &args::ResetPassword) -> Result<Output, CliError> {
-    let args::ResetPassword { selector, username, role, password: option, deregister_mfa } = arguments;
+    let args::ResetPassword { selector, username, role, password: password_option, deregister_mfa } =
+        arguments;
     let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;
-    let password = password::read_new(&format!("the new password of {username}"), option.as_ref())?;
+    let password = password::read_new(&format!("the new password of {username}"), password_option.as_ref())?;
 
     let reset = ResetPassword {
         cluster: cluster.clone(),
@@ -24,7 +25,8 @@ pub(super) fn run(arguments: &args::ResetPassword) -> Result<Output, CliError> {
         deregister_mfa: *deregister_mfa,
     };
     call::<()>(&home, ControlRequest::ResetPassword(reset)).map_err(map_rejection(ErrorCode::Cluster))?;
-    let password_file = update_saved_password(&home, &cluster, *role, username, &password, option.as_ref())?;
+    let password_file =
+        update_saved_password(&home, &cluster, *role, username, &password, password_option.as_ref())?;
 
     let name = display_name(*role, username);
     let text = paragraph(format!("Reset the password of {name}. The audit log has recorded it."));

@@ -6,8 +6,8 @@ use strongroom_daemon::TokenState;
 
 /// How long a daemon without clients keeps running, so that the next program of a script can reuse it.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The idle timeout while the daemon has a fault, a fault plan, a recording or a console that the user has
-/// started manually. These would be lost when the daemon exits.
+/// The idle timeout while the daemon is *observed*: the user has manually injected a fault, loaded a fault
+/// plan, or started a recording or a console. It's long because these are lost when the daemon exits.
 const OBSERVED_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The idle timeout for a deleted token. It gives a client that has just completed its handshake time to
 /// connect.
@@ -21,18 +21,19 @@ pub(super) enum FileState {
     /// The token was deleted. Connected programs can keep reading it, because many tests delete their token
     /// before they log out.
     Deleted,
-    /// The files have different content, which only a new daemon can serve.
+    /// The files no longer match what the daemon has loaded, so only a new daemon can serve them.
     Replaced,
 }
 
 /// The state of the `strongroom run` or `explore` whose options the daemon has applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RunState {
-    /// The daemon has applied no run's options.
+    /// The daemon hasn't applied the options of any run.
     None,
-    /// The daemon must keep running, because the run's fault plan counts calls across many client processes.
+    /// The run is in progress. The daemon must keep running, because the run's fault plan counts calls across
+    /// many client processes.
     Running,
-    /// The daemon must exit, so that the run's faults don't affect later programs.
+    /// The run has ended. The daemon must exit, so that the run's faults don't affect later programs.
     Ended,
 }
 
@@ -41,9 +42,9 @@ pub(super) fn is_outdated(files: FileState, run: RunState) -> bool {
     files == FileState::Replaced || run == RunState::Ended
 }
 
-/// Returns whether the daemon should exit. `idle` is the time since it last had a client.
-pub(super) fn should_exit(files: FileState, run: RunState, state: TokenState, idle: Duration) -> bool {
-    is_outdated(files, run) || (!state.has_clients && idle >= idle_timeout(files, run, state))
+/// Returns whether the daemon should exit. `idle_time` is the time since it last had a client.
+pub(super) fn should_exit(files: FileState, run: RunState, state: TokenState, idle_time: Duration) -> bool {
+    is_outdated(files, run) || (!state.has_clients && idle_time >= idle_timeout(files, run, state))
 }
 
 fn idle_timeout(files: FileState, run: RunState, state: TokenState) -> Duration {

@@ -1,6 +1,8 @@
 //! Connects a SoftHSM token's daemon to the `strongroom run` or `explore` that its clients belong to.
 //!
-//! The daemon applies the run's options, such as its fault plan, and leaves a [`Report`] for the run.
+//! To *join* a run, the daemon applies the run's options, such as its fault plan, and leaves a [`Report`] in
+//! the run's directory. A run whose options change the token's behavior *owns* the daemon, and so does each
+//! run within `explore`. The daemon records its owner in a [`bookmark`], for the token's next daemon.
 
 use std::path::{Path, PathBuf};
 
@@ -21,8 +23,8 @@ use crate::error::CliError;
 pub(super) struct Membership {
     /// The directory of the run that the daemon has joined most recently.
     last_joined: Option<PathBuf>,
-    /// The run whose options apply. Any number of runs without options can share the daemon, but only one run
-    /// with options can.
+    /// The run whose options apply. A daemon has at most one owner, but any number of runs without options
+    /// can share it.
     owner: Option<Owner>,
 }
 
@@ -36,12 +38,14 @@ struct Owner {
 impl Membership {
     /// Applies the options of a client's run, and writes a report into the run's directory.
     ///
-    /// The client chooses that directory, so the daemon writes there only if `is_trusted`: the client is root
-    /// or the daemon's own user.
+    /// `is_trusted` means that the client is root or the daemon's own user. The daemon writes no report for
+    /// any other client, because the client chooses the directory.
     pub(super) fn join(&mut self, daemon: &Daemon, run: &Run, is_trusted: bool) -> Result<(), CliError> {
         if self.has_joined(&run.directory) {
             return Ok(());
         }
+
+        // Without an options file, the run has already ended, so there is nothing to join.
         let directory = RunDirectory::at(&run.directory);
         let Some(options) = directory.options() else { return Ok(()) };
 
@@ -62,6 +66,8 @@ impl Membership {
         let write_result = directory.write_report(&report);
         self.last_joined = Some(run.directory.clone());
         if needs_ownership {
+            // The `--setup` command of `explore` gets no bookmark. Its run directory outlives the command, so
+            // later daemons would mistake the setup for a run that is still in progress.
             let is_explore_setup = options.is_of_explore && run.exploration.is_none();
             if !is_explore_setup {
                 bookmark::write(token, run);
@@ -71,20 +77,26 @@ impl Membership {
         write_result
     }
 
-    /// Joins the run in the token's bookmark, which a previous daemon has left, if that run is still going
-    /// on.
+    /// Joins the run that a previous daemon has recorded in the token's bookmark, if that run is still in
+    /// progress.
     pub(super) fn rejoin(&mut self, daemon: &Daemon) -> Result<(), CliError> {
         let Some(run) = bookmark::read(daemon.original_directory.path()) else { return Ok(()) };
 
-        // Successive runs of `explore` reuse the same directories, but each run numbers the tokens anew. A
-        // token without a number therefore has a bookmark from an earlier run.
+        // Successive runs of `explore` reuse the same directories, but each run numbers the tokens anew. If
+        // this token has no number yet, its bookmark is left over from an earlier run, so ignore it.
         if let Some(exploration) = &run.exploration
             && !run_directory::cluster_number_file(exploration, daemon.slot()).exists()
         {
             return Ok(());
         }
 
-        if self.owner.is_some() { Ok(()) } else { self.join(daemon, &run, true) }
+        if self.owner.is_some() {
+            return Ok(());
+        }
+
+        // `bookmark::read` accepts only files that belong to the daemon's own user.
+        let is_trusted = true;
+        self.join(daemon, &run, is_trusted)
     }
 
     /// Returns the state of the run whose options apply. A run deletes its directory when it ends.
@@ -105,8 +117,9 @@ impl Membership {
     pub(super) fn leave(&mut self, home: &Home) {
         let Some(Owner { directory, report, .. }) = self.owner.take() else { return };
 
-        // Writing fails harmlessly if the run has already ended and deleted its directory.
         let plan = fault::send_plan_command(home, CLUSTER, FaultPlanCommand::Status).ok();
+
+        // Writing fails harmlessly if the run has already ended and deleted its directory.
         let _ = directory.write_report(&Report { plan, ..report });
     }
 
@@ -133,6 +146,8 @@ impl Membership {
 }
 
 /// Applies the options of a run to the token's cluster. Returns the URL of the console if the run starts one.
+///
+/// For a run within `explore`, `exploration` is the directory in which `explore` numbers the clusters.
 fn apply_options(
     daemon: &Daemon,
     directory: &RunDirectory,
@@ -146,8 +161,9 @@ fn apply_options(
         fault::send_plan_command(home, CLUSTER, FaultPlanCommand::Load { source, text: text.into_bytes() })?;
         service.share_counts(run_directory::open_call_counts(directory.path(), slot)?);
     } else if let Some(exploration) = exploration {
-        let number = run_directory::cluster_number(exploration, slot)?;
-        own_clusters::load(exploration, number, home, CLUSTER, true)?;
+        let number = run_directory::get_or_assign_cluster_number(exploration, slot)?;
+        let with_user_faults = true;
+        own_clusters::load(exploration, number, home, CLUSTER, with_user_faults)?;
         service.share_counts(run_directory::open_call_counts(exploration, slot)?);
     }
 
@@ -166,6 +182,7 @@ fn apply_options(
     if !options.console {
         return Ok(None);
     }
-    let status = console::start(home, Some(console::ANY_LOOPBACK_PORT), None)?;
+    let metrics_address = None;
+    let status = console::start(home, Some(console::ANY_LOOPBACK_PORT), metrics_address)?;
     Ok(console::url(&status).as_str().map(str::to_owned))
 }

@@ -1,7 +1,8 @@
 //! `strongroom serve --token DIR`: the daemon that serves one token in SoftHSM mode.
 //!
 //! The PKCS#11 module starts this daemon on demand. The daemon exits when it's idle, or when the token's
-//! files are replaced. `docs/internals/softhsm-mode.md` describes its life cycle.
+//! files are *replaced*, which means that they no longer match what the daemon has loaded.
+//! `docs/internals/softhsm-mode.md` describes its life cycle.
 
 mod gate;
 mod lifetime;
@@ -33,30 +34,41 @@ use crate::output::Output;
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum time between two such checks, which applies to tokens with very many files.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a handshake waits for the daemon's state before it continues without checking the files.
+/// How long a handshake waits for the lock on [`State`] before it continues without checking the files.
 const STATE_LOCK_TIMEOUT: Duration = Duration::from_secs(1);
+/// The ratio of the poll interval to the duration of one poll, which keeps polling at about 5% of the time.
+const POLL_INTERVAL_FACTOR: u32 = 20;
+const ROOT_UID: u32 = 0;
 
 /// The state that the main thread shares with the handshake threads.
 struct Daemon {
     service: TokenService,
     home: Home,
-    /// The token's directory under the path at which the daemon was started.
+    /// The token's directory, by the path that it had when the daemon started.
     original_directory: TokenDirectory,
     /// The token's directory as this process accesses it. For a writable token this is the working directory,
     /// which stays valid if the token is moved.
     directory: TokenDirectory,
-    /// The stamp of `directory` at startup, which reveals later changes to a read-only token.
+    /// The metadata of `directory` at startup. Comparing against it reveals changes to a read-only token.
     initial_stamp: Option<Stamp>,
+    /// The handshake secret at startup; see [`Self::secret`].
     initial_secret: AccessSecret,
     /// Tells the main thread to shut down.
     shutdown: Sender<()>,
     state: Mutex<State>,
 }
 
+/// The mutable part of [`Daemon`].
 struct State {
     /// When the daemon last had a client, or `None` once it's shutting down.
     last_use: Option<Instant>,
     membership: Membership,
+}
+
+impl State {
+    const fn is_shutting_down(&self) -> bool {
+        self.last_use.is_none()
+    }
 }
 
 /// Serves a token in the background, unless another daemon already does.
@@ -67,12 +79,14 @@ pub(crate) fn serve(token: &Path, home: &Home) -> Result<Output, CliError> {
 
     let token = TokenDirectory::new(token);
     let result = Claim::acquire(&token, home.path()).and_then(|claim| {
+        // Without a claim, another daemon is already serving the token, which counts as success.
         let Some(claim) = claim else { return Ok(()) };
         let result = run(&claim, token, home);
         claim.clean_up();
         result
     });
 
+    // If `run` has already sent `READY`, this line is discarded.
     on_demand::report(result.as_ref().map_or_else(CliError::message, |()| READY));
     homes::remove_abandoned();
     Ok(Output::Exit(result.is_err().into()))
@@ -80,7 +94,8 @@ pub(crate) fn serve(token: &Path, home: &Home) -> Result<Output, CliError> {
 
 /// Starts the daemon for a claimed token, and returns when the daemon has shut down.
 fn run(claim: &Claim, token: TokenDirectory, home: &Home) -> Result<(), CliError> {
-    // The daemon of a read-only token keeps nothing of the token open, so that the token can be unmounted.
+    // A writable token becomes the working directory, so that it can be moved. For a read-only token, the
+    // daemon changes to `/` instead, so that the token can be unmounted.
     let (working_directory, directory) = if token.is_writable() {
         (token.path(), TokenDirectory::new("."))
     } else {
@@ -115,8 +130,8 @@ impl Daemon {
 
         // `strongroom` commands connect to the nodes without a handshake, so the daemon's own user and root
         // are authorized from the start.
-        for user in User::current().id().into_iter().chain([0]) {
-            service.authorize(user);
+        for uid in User::current().id().into_iter().chain([ROOT_UID]) {
+            service.authorize(uid);
         }
 
         let initial_secret = directory.access_secret().ok_or_else(|| softhsm_error("it was deleted"))?;
@@ -141,22 +156,27 @@ impl Daemon {
 
     /// Returns the secret from which the proofs of the handshake are computed.
     ///
-    /// The secret is read again each time, because it changes when a login deletes the unprotected copy that
-    /// an earlier version made of a SoftHSM token. If it can't be read, the secret from the start is used.
+    /// The secret is reread each time, because it can change: an earlier version of Strongroom made
+    /// unprotected copies of SoftHSM's tokens, and a login that deletes such a copy changes the secret. If
+    /// the secret can't be read, its value at startup is used.
     fn secret(&self) -> AccessSecret {
         self.directory.access_secret().unwrap_or_else(|| self.initial_secret.clone())
     }
 
-    /// Allows a user who has passed the handshake to connect to the nodes, after applying the run and the PIN
-    /// in the request. Returns `None` if the daemon is shutting down.
-    fn authorize(&self, user: u32, request: Request) -> Result<Option<Authorization>, CliError> {
+    /// Allows a user who has passed the handshake to connect to the nodes. Returns `None` if the daemon is
+    /// shutting down.
+    ///
+    /// Before that, the daemon joins the client's `strongroom run` or `explore`, and decrypts the token if
+    /// the request has a PIN.
+    fn authorize(&self, uid: u32, request: Request) -> Result<Option<Authorization>, CliError> {
         let mut state = self.state.lock();
-        if state.last_use.is_none() {
+        if state.is_shutting_down() {
             return Ok(None);
         }
 
         if let Some(run) = request.run {
-            state.membership.join(self, &run, AccessSecret::is_exempt(user))?;
+            let is_trusted = AccessSecret::is_exempt(uid);
+            state.membership.join(self, &run, is_trusted)?;
         } else {
             state.membership.rejoin(self)?;
         }
@@ -164,7 +184,7 @@ impl Daemon {
             self.service.unlock(*role, pin)?;
         }
 
-        self.service.authorize(user);
+        self.service.authorize(uid);
         state.last_use = Some(Instant::now());
         Ok(Some(Authorization {
             client_config: state.membership.client_config(),
@@ -175,14 +195,14 @@ impl Daemon {
     /// Starts the shutdown if the token's files were replaced or the daemon's run has ended. Returns whether
     /// the daemon is shutting down.
     fn shut_down_if_outdated(&self) -> bool {
-        // Another handshake holds the lock for a long time while it loads the token's objects. The greeting
-        // of this handshake must not wait for that.
+        // Another handshake can hold the lock for a long time while it loads the token's objects. Skip the
+        // check in that case, so that this handshake's greeting isn't held up.
         let Some(mut state) = self.state.try_lock_for(STATE_LOCK_TIMEOUT) else { return false };
 
         if lifetime::is_outdated(self.file_state(), state.membership.run_state()) {
             self.start_shutdown(&mut state);
         }
-        state.last_use.is_none()
+        state.is_shutting_down()
     }
 
     fn poll_until_shutdown(&self, shutdown_requests: &Receiver<()>) {
@@ -191,15 +211,16 @@ impl Daemon {
             let started = Instant::now();
             self.poll();
 
-            // A token that SoftHSM wrote has a file for each object, so checking it can be slow. The interval
-            // grows to keep polling at about 5% of the time.
-            interval = (20 * started.elapsed()).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
+            // A token that SoftHSM wrote has a file for each object, so checking it can be slow. The slower
+            // the check, the longer the wait before the next one.
+            interval = (POLL_INTERVAL_FACTOR * started.elapsed()).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
         }
     }
 
     /// Checks the token's files and the clients, and starts the shutdown if the daemon is no longer needed.
     fn poll(&self) {
-        // A token looks replaced while `rm -r` is deleting it, so that state is confirmed after a delay.
+        // While `rm -r` is deleting a token, the remaining files look like a replaced token. Replacement
+        // shuts the daemon down at once, but deletion lets connected clients finish, so wait and check again.
         let mut files = self.file_state();
         if files == FileState::Replaced {
             thread::sleep(MIN_POLL_INTERVAL);
@@ -207,6 +228,7 @@ impl Daemon {
         }
 
         let mut state = self.state.lock();
+        // `service.poll` returns `None` if the home directory was deleted, which also shuts the daemon down.
         if let Some(token_state) = self.service.poll()
             && let Some(last_use) = state.last_use
             && !lifetime::should_exit(files, state.membership.run_state(), token_state, last_use.elapsed())
@@ -240,6 +262,7 @@ impl Daemon {
         self.service.stop();
     }
 
+    /// Determines whether the token's files are unchanged, deleted or replaced.
     fn file_state(&self) -> FileState {
         let is_writable = self.service.is_writable();
         let is_same_directory = if is_writable {

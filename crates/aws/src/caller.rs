@@ -31,11 +31,12 @@ pub struct Caller {
     pub request_id: String,
     /// Where the call came from.
     pub origin: Origin,
-    /// The unusual kind of signature, if any, that a fault plan requires a signing operation to return.
+    /// The unusual but valid form of signature that a signing operation must return, if a fault plan (a
+    /// test's list of faults to inject) requests one.
     pub chosen_signature: Option<UnusualAnswer>,
 }
 
-/// Where a call came from, as recorded in the trail and tested by policy conditions.
+/// Where a call came from. The [`trail`](crate::trail) records these values, and policy conditions test them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Origin {
     /// The client's IP address.
@@ -87,6 +88,7 @@ impl Caller {
             .map(|byte| char::from(BASE32.as_bytes()[usize::from(byte % 32)]))
             .collect();
 
+        // `AROA` and `AIDA` are AWS's prefixes for the IDs of roles and users.
         match identity.parts() {
             ("role", name) => format!("AROA{id}:{name}"),
             _ => format!("AIDA{id}"),
@@ -134,7 +136,7 @@ fn is_valid_name(name: &str) -> bool {
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+=,.@_-/".contains(&byte))
 }
 
-/// The ID of an AWS account, which has twelve digits.
+/// The twelve-digit ID of an AWS account.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct AccountId(String);

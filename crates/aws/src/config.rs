@@ -27,8 +27,8 @@ pub struct ApiConfig {
     /// The accepted credentials. If the list is empty, any client that reaches the port can act as any
     /// account.
     pub credentials: Vec<Credential>,
-    /// The host names that unsigned calls can use, in addition to `localhost`. The HTTPS certificate also
-    /// contains these names.
+    /// The host names that calls can use in addition to `localhost`, if no credentials are configured. The
+    /// HTTPS certificate also contains these names.
     pub host_names: Vec<String>,
     /// Whether the daemon accepts HTTPS in addition to HTTP at the listening address.
     pub https: bool,
@@ -122,7 +122,7 @@ pub struct Credential {
     /// The account of the caller. The default is [`ApiConfig::account`].
     pub account: Option<AccountId>,
     /// The user or role by which key policies and grants refer to the caller, such as `user/ann`. A caller
-    /// without an identity has the permissions of every user and role of its account.
+    /// without an identity has the combined permissions of all users and roles in its account.
     pub identity: Option<Identity>,
 }
 

@@ -14,7 +14,8 @@ pub struct Exception {
     pub message: String,
 }
 
-/// Defines a constructor function for each listed exception. All of these exceptions have status 400.
+/// Defines a constructor function for each entry, such as `not_found = "NotFoundException";`. All of these
+/// exceptions have status 400.
 #[macro_export]
 macro_rules! exceptions {
     ($($function:ident = $name:literal;)+) => {
@@ -35,14 +36,14 @@ impl Exception {
         Self::new(400, "SerializationException", message)
     }
 
-    /// Creates the exception for a request that names no operation of the daemon's APIs.
+    /// Creates the exception for a request whose operation the daemon's APIs don't have.
     pub(crate) fn unknown_operation(message: impl Into<String>) -> Self {
         Self::new(400, "UnknownOperationException", message)
     }
 }
 
-/// Returns a hint on how to send an unsupported call to another emulator. `variable` is the environment
-/// variable that sets the call's endpoint.
+/// Returns a hint on how to send an unsupported call to another emulator. `variable` is the name of the
+/// environment variable that sets the call's endpoint.
 pub(crate) fn other_emulator_hint(variable: &str) -> String {
     format!(
         "Set {variable} to the address of another emulator before you start the tests, or make the call \

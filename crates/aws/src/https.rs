@@ -1,4 +1,5 @@
-//! TLS settings for the HTTP clients that connect to S3 buckets, XKS proxies and the AWS APIs.
+//! TLS settings for the HTTP clients that connect to S3 buckets, external key store (XKS) proxies and the AWS
+//! APIs.
 
 use std::path::Path;
 
@@ -29,7 +30,7 @@ pub enum HandshakeFailure {
 }
 
 /// Returns a TLS configuration that trusts the CAs in `ca_file`, or by default the CAs that the system
-/// trusts. `setting` is the name under which an error mentions the file.
+/// trusts. `setting` is the name of the setting that specifies `ca_file`, for error messages.
 pub fn tls(ca_file: Option<&Path>, setting: &'static str) -> Result<TlsConfig, CaFileError> {
     let roots = match ca_file.or(SYSTEM_CA_FILE.map(Path::new)) {
         None => RootCerts::PlatformVerifier,
@@ -51,6 +52,7 @@ pub fn tls(ca_file: Option<&Path>, setting: &'static str) -> Result<TlsConfig, C
 
 /// Returns why a request's TLS handshake failed, or `None` if the error has another cause.
 pub fn handshake_failure(error: &ureq::Error) -> Option<HandshakeFailure> {
+    // A TLS error arrives either directly or wrapped in an I/O error.
     let error = match error {
         ureq::Error::Io(error) => error.get_ref()?.downcast_ref::<rustls::Error>()?,
         ureq::Error::Rustls(error) => error,

@@ -10,8 +10,10 @@ pub fn quoted(text: &str) -> String {
     }
 }
 
-/// Returns a caller's input escaped but without quotes, as AWS's messages repeat it. Input that is longer
-/// than any valid name is truncated.
+/// Returns a caller's input escaped but without quotes, for messages that imitate AWS's wording.
+///
+/// Input of up to 260 characters is kept whole, so that no valid name is cut. Longer input is truncated to 32
+/// characters.
 pub fn echoed(text: &str) -> String {
     const MAX_CHARS: usize = 260;
     const TRUNCATED_CHARS: usize = 32;

@@ -1,4 +1,4 @@
-//! AWS regions, and the partitions that they belong to.
+//! AWS regions, and their partitions. A partition is an isolated group of regions, such as those in China.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Text, TextError};
 
-/// The prefix of the region names in each partition other than `aws` (<https://github.com/boto/botocore>,
-/// botocore/data/partitions.json).
+/// Pairs of a region name prefix and its partition. All other regions are in the partition `aws`
+/// (<https://github.com/boto/botocore>, botocore/data/partitions.json).
 const PARTITIONS: &[(&str, &str)] = &[
     ("cn-", "aws-cn"),
     ("eusc-", "aws-eusc"),
@@ -54,7 +54,7 @@ impl Region {
         regions.is_empty() || regions.contains(self)
     }
 
-    /// Like [`Self::is_among`], but returns an error whose text is a message for the caller.
+    /// Like [`Self::is_among`], but returns an error if the region isn't allowed.
     pub fn check_among(&self, regions: &[Self]) -> Result<(), RegionUnavailableError> {
         if self.is_among(regions) { Ok(()) } else { Err(RegionUnavailableError(self.clone())) }
     }

@@ -44,6 +44,7 @@ impl Object<'_> {
     /// Returns the response that delivers the object. For `GET` and `HEAD`, the preconditions and the `Range`
     /// header are evaluated (RFC 9110 section 13.2.2). The HTTP server omits the body for `HEAD`.
     pub fn respond(&self, request: &HttpRequest<'_>) -> HttpResponse {
+        // Other methods are evaluated against an empty header map, so that they ignore all conditions.
         let no_headers = HeaderMap::new();
         let conditions = if matches!(request.method, "GET" | "HEAD") { request.headers } else { &no_headers };
         if self.fails_precondition(conditions) {
@@ -100,13 +101,14 @@ impl Object<'_> {
             return tags.any(|tag| self.matches_etag(tag.trim_start_matches("W/")));
         }
 
-        // A date in the future comes from a client with a wrong clock. Honoring that date would hide all
-        // changes from the client until the date is reached.
+        // Ignore a date in the future, which comes from a client with a wrong clock. Honoring that date would
+        // hide all changes from the client until the date is reached.
         header_date(headers, "if-modified-since").is_some_and(|date| {
             self.matches_date(date) || (system_time(self.modified) < date && date <= SystemTime::now())
         })
     }
 
+    /// Returns whether `If-Range` is absent, or identifies this version by its ETag or its date.
     fn meets_if_range(&self, headers: &HeaderMap) -> bool {
         headers.get("if-range").is_none_or(|tag| tag.as_bytes() == self.etag().as_bytes())
             || header_date(headers, "if-range").is_some_and(|date| self.matches_date(date))
@@ -138,13 +140,14 @@ pub fn error_response(exception: &Exception) -> HttpResponse {
     let parts = [element("Code", code), element("Message", &exception.message)].concat();
 
     HttpResponse {
+        // `Api::denied` uses status 400, but S3 denies access with 403.
         status: if exception.name == API.denied { 403 } else { exception.status },
         headers: vec![("content-type", "application/xml".to_owned())],
         body: format!("<Error>{parts}</Error>").into_bytes(),
     }
 }
 
-/// Converts a timestamp to whole seconds, which is the precision of HTTP dates.
+/// Converts a timestamp to a `SystemTime` in whole seconds, which is the precision of HTTP dates.
 fn system_time(time: Timestamp) -> SystemTime {
     UNIX_EPOCH + Duration::from_secs(u64::try_from(time.whole_seconds()).unwrap_or(0))
 }

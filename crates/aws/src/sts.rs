@@ -1,4 +1,5 @@
-//! The STS operation `GetCallerIdentity`, which many tools call first to learn their account.
+//! `GetCallerIdentity` of the AWS Security Token Service (STS), which many tools call first to learn their
+//! account.
 
 use serde_json::Value;
 
@@ -58,8 +59,8 @@ impl Service for Sts {
     }
 }
 
-/// Returns the ARN that STS reports for a caller. A role gets the ARN of a session that is named after the
-/// role, as in [`Caller::unique_id`].
+/// Returns the ARN that STS reports for a caller. For a role, STS reports the ARN of a session. The session
+/// has the same name as the role, as in [`Caller::unique_id`].
 fn session_arn(caller: &Caller) -> String {
     match caller.identity.as_ref().map(Identity::parts) {
         Some(("role", name)) => {

@@ -1,5 +1,5 @@
-//! Access control. If credentials are configured, calls must be signed. Without credentials, any client that
-//! reaches the port can call.
+//! Access control. If credentials are configured, calls must be signed with AWS Signature Version 4. Without
+//! credentials, any client that reaches the port can call the APIs.
 
 use std::net::IpAddr;
 
@@ -16,9 +16,9 @@ use crate::protocol::parameters::Parameters;
 use crate::{AccountId, Api, Caller, Exception, Identity, Region, Timestamp, s3, sts};
 
 /// The maximum difference between the time of a signature and the daemon's clock, in seconds.
-const MAX_CLOCK_SKEW: i64 = 300;
+const MAX_CLOCK_SKEW_SECONDS: i64 = 300;
 /// How long a presigned URL is valid, in seconds. The value is fixed because STS ignores `X-Amz-Expires`.
-const PRESIGNED_URL_LIFETIME: i64 = 900;
+const PRESIGNED_URL_LIFETIME_SECONDS: i64 = 900;
 
 /// The configured rules that decide who can call the APIs.
 pub struct Access {
@@ -56,6 +56,8 @@ impl Access {
             Some(header) => Some(Authorization::parse(header)),
             None => Authorization::presigned(&query),
         };
+        // A malformed signature is an error only if it's verified. Without configured credentials, the
+        // request counts as unsigned.
         let authorization = parsed.as_ref().and_then(|parsed| parsed.as_ref().ok());
         let access_key = authorization.map(|authorization| authorization.access_key);
 
@@ -156,7 +158,7 @@ impl Access {
 }
 
 /// Returns the account that an access key selects when no credentials are configured. The key can be an
-/// account ID, or a temporary key from moto.
+/// account ID, or a temporary key from the AWS mocking library moto.
 fn unverified_account(access_key: &str, headers: &HeaderMap) -> Option<AccountId> {
     access_key.parse().ok().or_else(|| moto_account(access_key, headers))
 }
@@ -164,7 +166,8 @@ fn unverified_account(access_key: &str, headers: &HeaderMap) -> Option<AccountId
 /// Returns the account of temporary credentials from moto's `AssumeRole`.
 ///
 /// Like AWS, moto encodes the account in the access key, in Base32. The prefix of the session token
-/// distinguishes moto's credentials from a developer's real ones, which act as the default account.
+/// distinguishes moto's credentials from a developer's real ones. For real credentials, this function returns
+/// `None`, so that they select the default account.
 fn moto_account(access_key: &str, headers: &HeaderMap) -> Option<AccountId> {
     const TOKEN_PREFIX: &[u8] = b"FQoGZXIvYXdzEBYaD";
     if !headers.get("x-amz-security-token")?.as_bytes().starts_with(TOKEN_PREFIX) {
@@ -184,6 +187,7 @@ fn adapt_for_kms(api: &Api, error: Exception) -> Exception {
         return error;
     }
 
+    // KMS reports an expired signature as an invalid one.
     let error = if error.name == "RequestExpired" { invalid_signature(error.message) } else { error };
     Exception { status: 400, ..error }
 }
@@ -221,13 +225,17 @@ fn check_coverage(
 fn check_date(amz_date: &str, authorization: &Authorization<'_>, now: Timestamp) -> Result<(), Exception> {
     let signed_at = parse_amz_date(amz_date)
         .ok_or_else(|| invalid_signature("X-Amz-Date must look like 20261122T034059Z."))?;
-    if !amz_date.starts_with(authorization.day) || authorization.day.len() != 8 {
+    if !amz_date.starts_with(authorization.day) || authorization.day.len() != "YYYYMMDD".len() {
         return Err(invalid_signature("The day in the signature's scope isn't the day of X-Amz-Date."));
     }
 
     let age = now.whole_seconds() - signed_at;
-    let max_age = if authorization.presigned.is_some() { PRESIGNED_URL_LIFETIME } else { MAX_CLOCK_SKEW };
-    if !(-MAX_CLOCK_SKEW..=max_age).contains(&age) {
+    let max_age = if authorization.presigned.is_some() {
+        PRESIGNED_URL_LIFETIME_SECONDS
+    } else {
+        MAX_CLOCK_SKEW_SECONDS
+    };
+    if !(-MAX_CLOCK_SKEW_SECONDS..=max_age).contains(&age) {
         let message = format!(
             "Signature expired: it's dated {amz_date}, and valid for {max_age} seconds. Synchronize the clocks."
         );

@@ -11,7 +11,7 @@ use crate::protocol::parameters::{Parameters, SIGNATURE};
 /// A request's claim about who signed it, and with which scope. Parsing doesn't verify the claim.
 pub(crate) struct Authorization<'a> {
     pub(crate) access_key: &'a str,
-    /// The day of the signing key, as `YYYYMMDD`.
+    /// The day for which the signing key was derived, as `YYYYMMDD`.
     pub(crate) day: &'a str,
     pub(crate) region: &'a str,
     pub(crate) service: &'a str,
@@ -23,8 +23,8 @@ pub(crate) struct Authorization<'a> {
     pub(crate) presigned: Option<&'a Parameters>,
 }
 
-/// A syntax error in an `Authorization` header or a presigned URL. The text completes a sentence whose
-/// subject is the header or the URL.
+/// A syntax error in an `Authorization` header or a presigned URL. The message has no subject, because the
+/// caller prefixes it with "The header Authorization, or the query of the presigned URL,".
 #[derive(Debug, Error)]
 pub(crate) enum AuthorizationError {
     #[error("doesn't begin with {ALGORITHM}")]
@@ -36,7 +36,8 @@ pub(crate) enum AuthorizationError {
 }
 
 impl<'a> Authorization<'a> {
-    /// Parses the value of an `Authorization` header.
+    /// Parses the value of an `Authorization` header, which has the form
+    /// `ALGORITHM Credential=KEY/DAY/REGION/SERVICE/aws4_request, SignedHeaders=NAME;NAME, Signature=HEX`.
     pub(crate) fn parse(header: &'a str) -> Result<Self, AuthorizationError> {
         let fields = header.strip_prefix(ALGORITHM).ok_or(AuthorizationError::UnknownAlgorithm)?;
 
@@ -86,6 +87,7 @@ fn header_field<'a>(fields: &'a str, name: &'static str) -> Result<&'a str, Auth
         .ok_or(AuthorizationError::MissingField(name))
 }
 
+/// Shows only the access key and the scope, so that the signature stays out of debug output.
 impl fmt::Debug for Authorization<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}/{}/{}/{}", self.access_key, self.day, self.region, self.service)

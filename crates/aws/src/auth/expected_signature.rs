@@ -1,4 +1,4 @@
-//! Computes the signature that a received request must have.
+//! Computes the signature (AWS Signature Version 4) that a received request must have.
 
 use strongroom_http::{HeaderMap, HttpRequest};
 
@@ -27,8 +27,8 @@ pub(super) fn expected_signature(
     };
     let scope = [authorization.day, authorization.region, authorization.service];
 
-    // S3 lets clients leave the body unsigned. The daemon only serves downloads, so it requires such a body
-    // to be empty, and never accepts an unsigned byte.
+    // S3 lets a client sign a placeholder instead of the body's hash. The daemon serves only downloads from
+    // S3, so it accepts the placeholder only with an empty body. No unsigned byte is ever accepted.
     let is_unsigned = canonical_header(request.headers, "x-amz-content-sha256") == UNSIGNED_PAYLOAD;
     if is_unsigned && authorization.service == "s3" && request.body.is_empty() {
         return signed.signature_with_hash(UNSIGNED_PAYLOAD, secret, scope, amz_date);

@@ -46,6 +46,7 @@ impl Presign<'_> {
         let headers = self.headers.iter().copied().chain([("host", self.host)]);
         let mut headers: Vec<_> = headers.map(|(name, value)| (name, value.to_owned())).collect();
         headers.sort_unstable();
+        // The query contains the names of the signed headers, so it's built afterward and filled in below.
         let signed = Signed { method: self.method, path: self.path, query: "", headers: &headers, body: b"" };
 
         let credential = format!("{}/{}/{TERMINATOR}", credentials.key, scope.join("/"));

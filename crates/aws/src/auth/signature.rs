@@ -1,4 +1,8 @@
 //! Computes AWS Signature Version 4, for clients that sign requests and for the server that verifies them.
+//!
+//! The request is written in a canonical form and hashed. That hash, the time and the credential scope (day,
+//! region and service) form the string to sign. The signature is the HMAC of this string, under a key that is
+//! derived from the secret access key and the scope.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};

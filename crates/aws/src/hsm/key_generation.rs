@@ -2,11 +2,11 @@
 
 use strongroom_model::{AttributeType as A, Attributes, MechanismType};
 
-/// The OID of the curve P-256, in DER.
+/// The DER-encoded OID of the curve P-256, 1.2.840.10045.3.1.7.
 pub const P256: &[u8] = &[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
-/// The OID of the curve P-384, in DER.
+/// The DER-encoded OID of the curve P-384, 1.3.132.0.34.
 pub const P384: &[u8] = &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x22];
-/// The OID of the curve P-521, in DER.
+/// The DER-encoded OID of the curve P-521, 1.3.132.0.35.
 pub const P521: &[u8] = &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x23];
 
 /// Returns the mechanism and attributes for an RSA key with the public exponent 65537.

@@ -1,7 +1,7 @@
 //! A service's access to its keys in a cluster.
 //!
-//! KMS, Private CA and the XKS proxy are ordinary clients of a cluster. Each logs in as a crypto user, and
-//! finds its keys by label among the keys that this user owns.
+//! KMS, Private CA and the external key store (XKS) proxy are ordinary clients of a cluster. Each logs in as
+//! a crypto user (a user who can own and use keys), and finds its keys by label among that user's keys.
 
 pub mod key_generation;
 
@@ -27,12 +27,15 @@ const RECONNECT_TIMEOUT_MS: u64 = 1000;
 pub struct Hsm(CryptoUser);
 
 /// Opens an [`Hsm`] on first use, and again after the user's password has changed. A service whose password
-/// was rejected therefore recovers as soon as an officer has set the right password.
+/// was rejected therefore recovers as soon as an officer (an administrator) has set the right password.
+///
+/// A change is detected through the user's *login epoch*, a counter whose new value invalidates the user's
+/// existing logins.
 pub struct LazyHsm {
     connect: Box<dyn Fn() -> std::result::Result<Hsm, ConnectError> + Send + Sync>,
-    user_epoch: Box<dyn Fn() -> Option<u64> + Send + Sync>,
+    login_epoch: Box<dyn Fn() -> Option<u64> + Send + Sync>,
     is_missing: Box<dyn Fn() -> bool + Send + Sync>,
-    /// The open connection, and the user's login epoch from before the connection logged in.
+    /// The open connection, and the login epoch that the user had when the connection was opened.
     current: Mutex<Option<(Arc<Hsm>, Option<u64>)>>,
 }
 
@@ -105,21 +108,21 @@ impl KeyName {
 impl LazyHsm {
     /// Creates a lazy connection from two callbacks.
     ///
-    /// `connect` returns a connection that hasn't logged in yet. `user_epoch` returns the login epoch of the
+    /// `connect` returns a connection that hasn't logged in yet. `login_epoch` returns the login epoch of the
     /// crypto user, or `None` if the cluster or the user doesn't exist.
     pub fn new(
         connect: impl Fn() -> std::result::Result<Hsm, ConnectError> + Send + Sync + 'static,
-        user_epoch: impl Fn() -> Option<u64> + Send + Sync + 'static,
+        login_epoch: impl Fn() -> Option<u64> + Send + Sync + 'static,
     ) -> Self {
         Self {
             connect: Box::new(connect),
-            user_epoch: Box::new(user_epoch),
+            login_epoch: Box::new(login_epoch),
             is_missing: Box::new(|| false),
             current: Mutex::default(),
         }
     }
 
-    /// Sets the callback that [`Self::is_missing`] calls.
+    /// Sets the callback that [`Self::is_missing`] calls. Without one, the cluster never counts as missing.
     #[must_use]
     pub fn missing_if(self, is_missing: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         Self { is_missing: Box::new(is_missing), ..self }
@@ -134,16 +137,17 @@ impl LazyHsm {
     pub fn get(&self) -> std::result::Result<Arc<Hsm>, ConnectError> {
         let mut current = self.current.lock();
 
-        // A missing epoch can mean that the cluster is lost. Keep the old connection in that case, because
-        // `connect` would create an empty cluster where the lost one has to be restored from a backup.
+        // Reuse the connection if the epoch is unchanged, and also if there is no epoch, which can mean that
+        // the cluster is lost. `connect` would then create an empty cluster in place of the lost one, which
+        // has to be restored from a backup instead.
         if let Some((hsm, epoch)) = &*current
-            && (self.user_epoch)().is_none_or(|latest| Some(latest) == *epoch)
+            && (self.login_epoch)().is_none_or(|latest| Some(latest) == *epoch)
         {
             return Ok(Arc::clone(hsm));
         }
 
         let hsm = Arc::new((self.connect)()?);
-        let outdated = current.replace((Arc::clone(&hsm), (self.user_epoch)()));
+        let outdated = current.replace((Arc::clone(&hsm), (self.login_epoch)()));
 
         // Dropping the outdated connection logs out. Unlock first, so that other calls don't wait for that.
         drop(current);
@@ -188,6 +192,7 @@ impl Hsm {
             Request::GenerateKey { mechanism: Mechanism::plain(MechanismType::AES_KEY_GEN), template };
         let key = self.send(Route::Any, &request)?.into_object()?.handle;
 
+        // Delete the key before looking at the result, so that a failed test doesn't leave the key behind.
         let plaintext = Blob::from(&[0; 32][..]);
         let decrypted = self.encrypt_and_decrypt(key, plaintext.clone());
         self.discard(key);
@@ -314,6 +319,8 @@ impl Drop for Hsm {
     }
 }
 
+/// Returns AES-GCM with an empty IV. The cluster then generates the IV and prepends it to the ciphertext when
+/// it encrypts, and reads the IV from the ciphertext when it decrypts.
 fn gcm(aad: &[u8]) -> Mechanism {
     let params = Params::Gcm { iv: Blob::new(), aad: Blob::from(aad), tag_bits: 128 };
     Mechanism { kind: MechanismType::AES_GCM, params }

@@ -1,6 +1,7 @@
 //! A macro for the string enumerations of an API's model.
 
-/// A string that names no variant of an enum that [`choices!`](crate::choices) defines.
+/// A string that matches none of an enum's variants. The enum is one that [`choices!`](crate::choices)
+/// defines.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} must be one of {}", .choices.join(", "))]
 pub struct ChoiceError {

@@ -18,9 +18,9 @@ pub enum Shape {
     TextOfBoolean,
     /// A string of up to three digits, with a minimum and a maximum value.
     TextOfNumber(u32, u32),
-    /// An integer with a minimum and a maximum.
+    /// An unsigned 32-bit integer with a minimum and a maximum.
     Number(u32, u32),
-    /// A 64-bit integer with a minimum and a maximum.
+    /// A signed 64-bit integer with a minimum and a maximum.
     Long(i64, i64),
     /// A point in time, in seconds since 1970.
     Time,
@@ -34,8 +34,8 @@ pub enum Shape {
     Structure(&'static [Member]),
     /// A map from strings to strings. The constraint applies to both keys and values.
     Map(&'static Text),
-    /// A map from filter names to lists of values. Each entry gives an allowed name and the shape of its
-    /// values.
+    /// A map from filter names to lists of values. Each pair in the slice is an allowed name, and the shape
+    /// of that filter's values.
     Filters(&'static [(&'static str, Shape)]),
 }
 

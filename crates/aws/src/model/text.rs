@@ -53,7 +53,7 @@ impl Text {
         Self::new(0, MAX_TEXT, Some(pattern), description)
     }
 
-    /// Marks the string as secret, so that error messages and trail records don't contain it.
+    /// Marks the string as secret, so that error messages and the [`trail`](crate::trail) omit it.
     #[must_use]
     pub const fn secret(mut self) -> Self {
         self.is_secret = true;
@@ -76,13 +76,14 @@ impl Text {
             return Some(format!("must have at most {} characters, but has {length}", self.max));
         }
 
-        if !self.compiled()?.is_match(text) {
+        let pattern = self.compiled()?; // Without a pattern, any string of the right length is valid.
+        if !pattern.is_match(text) {
             return Some(format!("must be {}", self.description));
         }
         None
     }
 
-    /// Checks a string against the constraint, for the parser of a type that holds only valid strings.
+    /// Like [`Self::violation`], but returns an error. This form suits the `FromStr` of a validated newtype.
     ///
     /// # Errors
     ///
@@ -101,7 +102,8 @@ impl Text {
         })
     }
 
-    /// Returns the pattern as a regular expression, which is compiled on first use.
+    /// Returns the pattern as a regular expression, or `None` if there is no pattern. The expression is
+    /// compiled on first use.
     ///
     /// # Panics
     ///

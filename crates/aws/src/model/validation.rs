@@ -8,21 +8,26 @@ use zeroize::Zeroizing;
 use super::violations::{Violation, Violations, exceeded_bound};
 use crate::{MAX_FILTER_VALUES, MAX_FILTERS, Member, Shape, Text, quoted};
 
+/// The maximum length of a [`Shape::TextOfNumber`] string.
+const MAX_NUMBER_DIGITS: usize = 3;
+
 /// Validates an input, and normalizes it so that it can be deserialized into the operation's input type.
 ///
 /// Normalizing removes unknown and null members, and converts [`Shape::TextOfBoolean`] strings to booleans.
 pub(crate) fn validate(members: &[Member], input: &mut Value) -> Result<(), Violations> {
     let mut violations = Violations::default();
-    check_structure(members, input, "", &mut violations);
+    let root_path = "";
+    validate_structure(members, input, root_path, &mut violations);
     violations.into_result()
 }
 
-fn check_value(shape: &Shape, value: &mut Value, path: &str, violations: &mut Violations) {
+/// Validates and normalizes one value. `path` locates the value in the input, such as `Tags[0].TagKey`.
+fn validate_value(shape: &Shape, value: &mut Value, path: &str, violations: &mut Violations) {
     let scalar_violation = match *shape {
-        Shape::Structure(members) => return check_structure(members, value, path, violations),
-        Shape::List(item, min, max) => return check_list(item, min, max, value, path, violations),
-        Shape::Filters(filters) => return check_filters(filters, value, path, violations),
-        Shape::Map(constraint) => return check_map(constraint, value, path, violations),
+        Shape::Structure(members) => return validate_structure(members, value, path, violations),
+        Shape::List(item, min, max) => return validate_list(item, min, max, value, path, violations),
+        Shape::Filters(filters) => return validate_filters(filters, value, path, violations),
+        Shape::Map(constraint) => return validate_map(constraint, value, path, violations),
 
         Shape::Text(constraint) => text_violation(constraint, value),
         Shape::Choice(choices) => choice_violation(choices, value),
@@ -42,18 +47,19 @@ fn check_value(shape: &Shape, value: &mut Value, path: &str, violations: &mut Vi
     }
 }
 
-fn check_structure(members: &[Member], value: &mut Value, path: &str, violations: &mut Violations) {
+fn validate_structure(members: &[Member], value: &mut Value, path: &str, violations: &mut Violations) {
     let Value::Object(object) = value else {
         violations.add(path, Violation::new("must be a structure"));
         return;
     };
 
+    // Only the known members with a value are moved to the new map, which drops unknown and null members.
     let mut normalized = Map::new();
     for member in members {
         let path = if path.is_empty() { member.name.to_owned() } else { format!("{path}.{}", member.name) };
         match object.remove(member.name) {
             Some(mut content) if !content.is_null() => {
-                check_value(&member.shape, &mut content, &path, violations);
+                validate_value(&member.shape, &mut content, &path, violations);
                 normalized.insert(member.name.to_owned(), content);
             }
             _ if member.required => violations.add(&path, Violation::missing()),
@@ -63,7 +69,7 @@ fn check_structure(members: &[Member], value: &mut Value, path: &str, violations
     *object = normalized;
 }
 
-fn check_list(
+fn validate_list(
     item_shape: &Shape,
     min: usize,
     max: usize,
@@ -81,11 +87,11 @@ fn check_list(
     }
 
     for (index, item) in items.iter_mut().enumerate() {
-        check_value(item_shape, item, &format!("{path}[{index}]"), violations);
+        validate_value(item_shape, item, &format!("{path}[{index}]"), violations);
     }
 }
 
-fn check_map(constraint: &Text, value: &Value, path: &str, violations: &mut Violations) {
+fn validate_map(constraint: &Text, value: &Value, path: &str, violations: &mut Violations) {
     let Value::Object(entries) = value else {
         violations.add(path, Violation::new("must be a map from strings to strings"));
         return;
@@ -102,7 +108,7 @@ fn check_map(constraint: &Text, value: &Value, path: &str, violations: &mut Viol
     }
 }
 
-fn check_filters(allowed: &[(&str, Shape)], value: &mut Value, path: &str, violations: &mut Violations) {
+fn validate_filters(allowed: &[(&str, Shape)], value: &mut Value, path: &str, violations: &mut Violations) {
     let Value::Object(filters) = value else {
         violations.add(path, Violation::new("must be a map from filter names to lists of strings"));
         return;
@@ -123,19 +129,21 @@ fn check_filters(allowed: &[(&str, Shape)], value: &mut Value, path: &str, viola
         };
 
         // A filter needs at least one value, because an empty list could mean "everything" or "nothing".
-        check_list(shape, 1, MAX_FILTER_VALUES, values, &format!("{path}.{name}"), violations);
+        validate_list(shape, 1, MAX_FILTER_VALUES, values, &format!("{path}.{name}"), violations);
     }
 }
 
 fn text_violation(constraint: &Text, value: &Value) -> Option<Violation> {
     let Some(text) = value.as_str() else { return Some(Violation::new("must be a string")) };
     let problem = constraint.violation(text)?;
-    let failed = constraint.failed_constraint(text);
+    let aws_wording = constraint.failed_constraint(text);
 
+    // A secret must not be quoted in the message.
     if constraint.is_secret() {
-        return Some(Violation::new(problem).with_constraint(failed, None));
+        return Some(Violation::new(problem).with_constraint(aws_wording, None));
     }
-    Some(Violation::new(format!("{problem}, and is {}", quoted(text))).with_constraint(failed, Some(text)))
+    let violation = Violation::new(format!("{problem}, and is {}", quoted(text)));
+    Some(violation.with_constraint(aws_wording, Some(text)))
 }
 
 fn choice_violation(choices: &[&str], value: &Value) -> Option<Violation> {
@@ -163,7 +171,7 @@ fn convert_to_boolean(value: &mut Value) -> Result<(), Violation> {
 
 fn digits_violation(value: &Value, min: u32, max: u32) -> Option<Violation> {
     if let Some(text) = value.as_str()
-        && text.len() <= 3
+        && text.len() <= MAX_NUMBER_DIGITS
         && text.bytes().all(|byte| byte.is_ascii_digit())
         && text.parse().is_ok_and(|number| (min..=max).contains(&number))
     {

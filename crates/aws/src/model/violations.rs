@@ -1,7 +1,7 @@
 //! Builds the exception for a request that violates the API's model.
 //!
-//! The message starts with AWS's own wording, which programs and tests compare. Strongroom's explanation of
-//! each invalid member follows.
+//! The message starts with AWS's own wording, because programs and tests match on that wording. Strongroom's
+//! explanation of each invalid member follows.
 
 use std::fmt::Display;
 
@@ -44,7 +44,8 @@ impl Violation {
         Self { kind, ..Self::new("is missing") }
     }
 
-    /// Adds AWS's wording of the violated constraint. Pass `None` for a value that may be secret.
+    /// Adds AWS's wording of the violated constraint. The message quotes `value`, so pass `None` if the value
+    /// may be secret or can't be quoted.
     pub(super) fn with_constraint(self, constraint: String, value: Option<&str>) -> Self {
         let value = value.map_or_else(|| "Value".to_owned(), |value| format!("Value '{}'", echoed(value)));
         Self { kind: Kind::Constraint { value, constraint }, ..self }
@@ -67,6 +68,8 @@ impl Violations {
         if self.0.is_empty() { Ok(()) } else { Err(self) }
     }
 
+    /// Builds one exception for all violations. If any member is undecodable, the result is a
+    /// `SerializationException`, as on AWS.
     pub(crate) fn into_exception(self, api: &Api, operation: &str) -> Exception {
         let mut explanation = format!("{operation}:");
         let mut aws_messages = Vec::new();

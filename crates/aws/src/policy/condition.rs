@@ -1,5 +1,5 @@
-//! Parses and evaluates the conditions of a statement (AWS IAM User Guide, "IAM JSON policy elements:
-//! Condition operators":
+//! Parses and evaluates the conditions of a policy statement. A `Condition` element has the form
+//! `{"OPERATOR": {"KEY": VALUES}}` (AWS IAM User Guide, "IAM JSON policy elements: Condition operators":
 //! <https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_elements_condition_operators.html>).
 
 use std::net::IpAddr;
@@ -101,7 +101,8 @@ impl Condition {
         };
         let values = values.ok_or_else(|| SyntaxError::InvalidConditionValue(key.to_owned()))?;
 
-        // A time with a policy variable can be checked only when a request is evaluated.
+        // Reject invalid times now. A time that contains a policy variable is skipped, because its value is
+        // known only when a request is evaluated.
         if let Comparison::Date(_) = operator.comparison
             && let Some(invalid) =
                 values.iter().find(|value| !value.contains("${") && Timestamp::read(value).is_none())
@@ -112,7 +113,7 @@ impl Condition {
         Ok(Self { key: key.to_owned(), operator, if_exists, quantifier, values, has_variables })
     }
 
-    /// Describes the key that the condition tests. `statement` is the name of the condition's statement.
+    /// Describes the key that the condition tests. `statement` is the name of the enclosing statement.
     pub(super) fn key<'a>(&'a self, statement: &'a str) -> ConditionKey<'a> {
         ConditionKey { name: &self.key, statement, is_for_all: self.quantifier == Quantifier::ForAllValues }
     }
@@ -126,6 +127,8 @@ impl Condition {
 
         let expected = self.patterns(context);
         let Some(actual) = actual else {
+            // The request doesn't have the key. No value matches, which satisfies a negated operator, and
+            // `ForAllValues` holds vacuously.
             return match self.quantifier {
                 Quantifier::Single => self.if_exists || self.operator.is_negated,
                 Quantifier::ForAllValues => true,
@@ -140,8 +143,8 @@ impl Condition {
         }
     }
 
-    /// Returns the policy's values with their variables substituted. A value whose variable is missing from
-    /// the request matches nothing, and is left out.
+    /// Returns the policy's values with their variables substituted. If the request has no value for a
+    /// variable, the policy value that uses the variable is left out, so that it matches nothing.
     fn patterns(&self, context: ConditionContext<'_>) -> Vec<Pattern> {
         if !self.has_variables {
             return self.values.iter().map(|value| Pattern::new(value)).collect();
@@ -206,6 +209,7 @@ impl Comparison {
             Self::Number(order) => order.holds(actual.parse::<f64>().ok(), expected.text().parse().ok()),
             Self::Date(order) => order.holds(Timestamp::read(actual), Timestamp::read(&expected.text())),
             Self::Address => is_in_network(actual, &expected.text()),
+            // `Condition::holds` evaluates this operator without comparing values.
             Self::Absent => false,
         }
     }
@@ -225,7 +229,7 @@ impl Order {
     }
 }
 
-/// Returns the request's values for a condition key in any letter case, or `None` if there are no values.
+/// Returns the request's values for a condition key, or `None` if there are none. Keys are case-insensitive.
 fn request_values(context: ConditionContext<'_>, key: &str) -> Option<Vec<String>> {
     context(&key.to_ascii_lowercase()).filter(|values| !values.is_empty())
 }
@@ -256,6 +260,7 @@ fn is_in_network(address: &str, network: &str) -> bool {
 
     match prefix_len.map_or(Ok(width), str::parse::<u32>) {
         Ok(prefix_len) if prefix_len <= width => {
+            // Shift out the host bits. For an IPv6 prefix of length 0, the shift overflows: no bits remain.
             differing_bits.checked_shr(width - prefix_len).unwrap_or(0) == 0
         }
         _ => false,

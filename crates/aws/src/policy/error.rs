@@ -1,4 +1,5 @@
-//! The reasons for rejecting a policy. Each message completes a sentence whose subject is the policy.
+//! The reasons for rejecting a policy. The messages have no subject, because callers prefix them with
+//! the name of the request member, "Policy".
 
 use serde_json::Value;
 use thiserror::Error;
@@ -9,7 +10,7 @@ use crate::quoted;
 const NO_PRINCIPAL: &str =
     "contains a statement with no principal. It must have a Principal in each Statement";
 
-/// Why a policy is rejected. The message completes a sentence whose subject is the policy.
+/// Why a policy is rejected.
 #[derive(Debug, Error)]
 pub enum PolicyError {
     /// The policy violates IAM's grammar. Input that the message quotes is shortened.
@@ -29,7 +30,7 @@ pub enum SyntaxError {
     /// The text isn't JSON, or an element is missing, unknown or of the wrong type.
     #[error("can't be read: {0}")]
     Json(serde_json::Error),
-    /// `Version` names no version of the policy language.
+    /// `Version` isn't a known version of the policy language.
     #[error("has the Version {0:?}: use 2012-10-17")]
     UnknownVersion(String),
     /// `Statement` is an empty list.
@@ -44,7 +45,7 @@ pub enum SyntaxError {
     /// An `Allow` statement has `NotPrincipal`.
     #[error("has NotPrincipal with Effect Allow: use Principal")]
     NotPrincipalWithAllow,
-    /// This value, in a `Principal` or `NotPrincipal` element, names no principal.
+    /// This value in a `Principal` or `NotPrincipal` element isn't a valid principal.
     #[error(
         "contains a statement with one or more invalid principals. Instead of {0}, use \"*\", or \
          {{\"AWS\": ...}} with account numbers or the ARNs of users and roles"

@@ -19,8 +19,9 @@ pub struct GlobalContext<'a> {
 }
 
 impl GlobalContext<'_> {
-    /// Returns the values of a condition key, which must be in lower case. Returns `None` for unsupported
-    /// keys, such as those that describe calling AWS services, organizations and VPCs.
+    /// Returns the values of the condition key `name`, which must be in lower case. Returns `None` if the
+    /// call has no value for the key, or if the key is unsupported, as the keys for organizations, VPCs and
+    /// calls from other AWS services are.
     pub fn get(&self, name: &str) -> Option<Vec<String>> {
         if let Some(tag_key) = name.strip_prefix("aws:resourcetag/") {
             let tags = self.tags.iter().filter(|(key, _)| key.to_lowercase() == tag_key.to_lowercase());
@@ -31,6 +32,8 @@ impl GlobalContext<'_> {
         let value = match name {
             "aws:currenttime" => self.now.to_text(),
             "aws:epochtime" => self.now.whole_seconds().to_string(),
+            // No caller uses MFA. As on AWS, this key is present only for temporary credentials, such as a
+            // role's.
             "aws:multifactorauthpresent" if caller.kind() == "AssumedRole" => "false".to_owned(),
             "aws:principalaccount" => caller.account.to_string(),
             "aws:principalarn" => caller.arn(),
@@ -45,9 +48,9 @@ impl GlobalContext<'_> {
                 _ => return None,
             },
             "aws:principalisawsservice" | "aws:viaawsservice" => "false".to_owned(),
-            // AWS accepts only TLS, so a policy that denies insecure calls has no effect there. Every call
-            // counts as secure here too, or such a policy would deny all calls to a daemon that serves plain
-            // HTTP.
+            // Report every call as secure, even over plain HTTP. A policy that denies insecure calls has no
+            // effect on AWS, which accepts only TLS, but here it would deny all calls to a daemon without
+            // TLS.
             "aws:securetransport" => "true".to_owned(),
             _ => return None,
         };

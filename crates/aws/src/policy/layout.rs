@@ -38,6 +38,7 @@ fn format_value(value: &Value, indent: &str) -> String {
 
 fn format_object(members: &Map<String, Value>, indent: &str) -> String {
     let mut members: Vec<_> = members.iter().collect();
+    // Names that aren't elements, such as condition operators, have no position. The sort keeps their order.
     members.sort_by_key(|(name, _)| ELEMENT_ORDER.iter().position(|element| element == name));
 
     let inner_indent = format!("{indent}  ");
@@ -50,7 +51,8 @@ fn format_object(members: &Map<String, Value>, indent: &str) -> String {
     format!("{{\n{}\n{indent}}}", lines.join(",\n"))
 }
 
-/// Formats a JSON scalar. Characters outside Latin-1 are escaped, so that `PutKeyPolicy` accepts the result.
+/// Formats a JSON scalar. `PutKeyPolicy` rejects characters outside Latin-1, so they are escaped, which lets
+/// a caller submit the result again.
 fn format_scalar(value: &Value) -> String {
     let mut text = String::new();
     for unit in value.to_string().encode_utf16() {

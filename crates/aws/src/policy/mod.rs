@@ -27,7 +27,7 @@ pub struct Policy {
     statements: Vec<Statement>,
 }
 
-/// An attempt to access a resource, on which a policy decides.
+/// An attempt to access a resource, which a policy allows or denies.
 #[derive(Clone, Copy)]
 pub struct AccessRequest<'a> {
     /// Who requests access.
@@ -113,6 +113,7 @@ impl Policy {
 
     fn parse(text: &str, region: &Region) -> Result<Self, SyntaxError> {
         let document: Document = serde_json::from_str(text).map_err(SyntaxError::Json)?;
+        // Policy variables, such as `${aws:username}`, exist only in the newer version of the language.
         let has_variables = match document.version.as_deref() {
             Some("2012-10-17") => true,
             None | Some("2008-10-17") => false,
@@ -172,7 +173,8 @@ impl Policy {
             .flat_map(|statement| statement.conditions.iter().map(|condition| condition.key(&statement.name)))
     }
 
-    /// Describes the first principal that AWS would reject in a new policy in `region`, if there is one.
+    /// Describes the first principal that AWS would reject if the policy were submitted in `region`. Returns
+    /// `None` if all principals are valid.
     pub fn invalid_principal(&self, region: &Region) -> Option<String> {
         let mut principals = self.statements.iter().flat_map(|statement| statement.principals.listed());
         principals.find_map(|principal| principal.violation(region))
@@ -183,7 +185,7 @@ impl Policy {
     ///
     /// # Errors
     ///
-    /// Names the first statement whose list of principals is empty.
+    /// Returns [`PolicyError::EmptyPrincipals`] for the first statement whose list of principals is empty.
     pub fn require_principals(&self) -> Result<(), PolicyError> {
         match self.statements.iter().find(|statement| statement.principals.listed().is_empty()) {
             Some(statement) => Err(PolicyError::EmptyPrincipals { statement: statement.name.clone() }),
@@ -191,8 +193,8 @@ impl Policy {
         }
     }
 
-    /// Returns the names of the statements that have no effect, because they name no action, resource or
-    /// principal.
+    /// Returns the names of the statements that have no effect because their action, resource or principal is
+    /// missing.
     pub fn without_effect(&self) -> impl Iterator<Item = &str> {
         self.statements
             .iter()

@@ -87,8 +87,8 @@ pub(super) fn matches(pattern: &str, text: &str) -> bool {
 
 /// Returns the value of the expression between `${` and `}`.
 ///
-/// `aws:username, 'nobody'` supplies a default for requests without the key. The expressions `*`, `?` and `$`
-/// stand for those characters themselves.
+/// The expression is a condition key, optionally with a default for requests without that key, as in
+/// `aws:username, 'nobody'`. The expressions `*`, `?` and `$` stand for those characters themselves.
 fn resolve_variable(expression: &str, value_of: impl Fn(&str) -> Option<String>) -> Option<String> {
     if matches!(expression, "*" | "?" | "$") {
         return Some(expression.to_owned());
@@ -126,6 +126,7 @@ fn matches_tokens(pattern: &[Token], text: &str) -> bool {
         }
     }
 
+    // The text is used up, so the rest of the pattern must be able to match an empty string.
     pattern[pattern_index..].iter().all(|token| *token == Token::AnySequence)
 }
 

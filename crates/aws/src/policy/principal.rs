@@ -14,8 +14,8 @@ pub enum Principal {
     Account(AccountId),
     /// One user or role of an account, such as `user/ann`.
     Identity(AccountId, String),
-    /// The ARN of an account, user or role in another AWS partition. Partitions are isolated from each other,
-    /// so such a principal never matches a caller.
+    /// The ARN of an account, user or role in another AWS partition (a group of regions, such as `aws-cn`).
+    /// Partitions are isolated from each other, so such a principal never matches a caller.
     Foreign(String),
     /// An ARN that contains `*` or `?`, and the principal that the ARN names when read literally. AWS rejects
     /// such an ARN in a new policy, but a stored policy can contain one.
@@ -25,8 +25,8 @@ pub enum Principal {
 }
 
 impl Principal {
-    /// Parses `*`, an account ID, or an IAM or STS ARN, relative to the partition of `region`. The ARN of a
-    /// role session stands for the role.
+    /// Parses `*`, an account ID, or an IAM or STS ARN. An ARN outside the partition of `region` becomes
+    /// [`Self::Foreign`]. The ARN of a role session stands for the role.
     pub fn read(text: &str, region: &Region) -> Option<Self> {
         if text == "*" {
             return Some(Self::All);
@@ -34,6 +34,7 @@ impl Principal {
 
         let own_partition = region.partition();
         let (partition, account, name) = match text.splitn(6, ':').collect::<Vec<_>>()[..] {
+            // A bare account ID is short for the account's root ARN.
             [account] => (own_partition, account, "root"),
             ["arn", partition, "iam" | "sts", "", account, name] => (partition, account, name),
             _ => return None,
@@ -65,7 +66,7 @@ impl Principal {
     ///
     /// # Errors
     ///
-    /// Returns [`SyntaxError::InvalidPrincipal`] with the first value that names no principal.
+    /// Returns [`SyntaxError::InvalidPrincipal`] with the first value that isn't a valid principal.
     pub fn read_all(element: &Value, region: &Region) -> Result<Vec<Self>, SyntaxError> {
         let by_kind = match element {
             Value::String(text) if text == "*" => return Ok(vec![Self::All]),
@@ -88,7 +89,8 @@ impl Principal {
         Ok(principals)
     }
 
-    /// Returns the principal's account, if the principal belongs to one account of this partition.
+    /// Returns the principal's account, or `None` unless the principal is an account, user or role in the
+    /// policy's own partition.
     pub fn account(&self) -> Option<&AccountId> {
         match self {
             Self::Account(account) | Self::Identity(account, _) => Some(account),
@@ -114,19 +116,20 @@ impl Principal {
         }
     }
 
-    /// Returns whether the principal covers a caller. `allows` is whether the statement's effect is `Allow`.
+    /// Returns whether the principal covers a caller. `is_allow` is whether the statement's effect is
+    /// `Allow`.
     ///
     /// The effect matters for a caller without an identity. Such a caller gets every permission that any user
     /// or role of its account is granted, and isn't affected by denials for individual users or roles.
-    pub fn includes(&self, caller: &Caller, allows: bool) -> bool {
+    pub fn includes(&self, caller: &Caller, is_allow: bool) -> bool {
         match self {
             Self::All => true,
             Self::Account(account) => *account == caller.account,
             Self::Identity(account, name) => {
                 *account == caller.account
-                    && caller.identity.as_ref().map_or(allows, |identity| is_named_by(identity, name))
+                    && caller.identity.as_ref().map_or(is_allow, |identity| is_named_by(identity, name))
             }
-            Self::Wildcard(_, literal) => literal.includes(caller, allows),
+            Self::Wildcard(_, literal) => literal.includes(caller, is_allow),
             Self::Foreign(_) | Self::Other => false,
         }
     }

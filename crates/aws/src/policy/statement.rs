@@ -22,7 +22,8 @@ pub(super) struct Statement {
     pub(super) conditions: Vec<Condition>,
 }
 
-/// The values that an element such as `Action`, or its negation such as `NotAction`, selects.
+/// The values that a policy element selects: those listed in an element such as `Action`, or all except those
+/// listed in its negation, such as `NotAction`.
 #[derive(Debug)]
 pub(super) enum Selection<T> {
     Only(Vec<T>),
@@ -83,6 +84,7 @@ impl Statement {
 
     /// Returns whether the statement's principals, actions, resources and conditions all match a request.
     pub(super) fn applies_to(&self, request: &AccessRequest<'_>) -> bool {
+        // Actions are case-insensitive, unlike resources.
         let action = request.action.to_ascii_lowercase();
 
         self.principals.selects(|principal| principal.includes(request.caller, self.allows))
@@ -91,15 +93,17 @@ impl Statement {
             && self.conditions.iter().all(|condition| condition.holds(request.context))
     }
 
-    /// Returns whether the statement can never apply, because it names no action, resource or principal.
+    /// Returns whether the statement can never apply, because its action, resource or principal is missing.
     pub(super) fn has_no_effect(&self) -> bool {
-        self.actions.is_empty() || self.resources.is_empty() || self.principals.is_empty()
+        self.actions.selects_nothing()
+            || self.resources.selects_nothing()
+            || self.principals.selects_nothing()
     }
 }
 
 impl Selection<String> {
-    /// Parses the element `name` or its negation. Like AWS, this function accepts a statement with neither,
-    /// which then selects nothing.
+    /// Parses the element `name` or its negation. Like AWS, this function accepts a statement that has
+    /// neither element. The selection is then empty.
     fn parse(
         name: &'static str,
         element: Option<OneOrMore<String>>,
@@ -135,7 +139,7 @@ impl<T> Selection<T> {
         }
     }
 
-    fn is_empty(&self) -> bool {
+    fn selects_nothing(&self) -> bool {
         matches!(self, Self::Only(values) if values.is_empty())
     }
 

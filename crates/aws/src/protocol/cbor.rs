@@ -1,4 +1,4 @@
-//! Decodes a CBOR request body into a JSON value, so that both protocols share one validator.
+//! Decodes a CBOR request body into a JSON value, so that CBOR and JSON requests share one validator.
 
 use base64ct::{Base64, Encoding};
 use ciborium::Value as Cbor;
@@ -10,7 +10,8 @@ use crate::{Exception, Member, Shape};
 /// The maximum nesting depth of a document. Valid requests nest at most eight levels deep.
 const MAX_DEPTH: usize = 32;
 
-/// Decodes a request body. The blobs among `members` become Base64 strings, as in a JSON request.
+/// Decodes a request body. `members` describes the operation's input. Blob members become Base64 strings, as
+/// in a JSON request.
 pub(super) fn decode(body: &[u8], members: &[Member]) -> Result<Value, Exception> {
     let mut rest = body;
     let mut document: Cbor = ciborium::de::from_reader_with_recursion_limit(&mut rest, MAX_DEPTH)
@@ -50,10 +51,11 @@ fn to_json(value: Cbor) -> Result<Value, Exception> {
     Ok(match value {
         Cbor::Bool(boolean) => Value::Bool(boolean),
         Cbor::Integer(number) => integer_to_json(i128::from(number)),
+        // JSON has no NaN or infinity. Such a float becomes `[]`, so that it isn't accepted as a number.
         Cbor::Float(number) => Number::from_f64(number).map_or(Value::Array(Vec::new()), Value::Number),
         Cbor::Text(text) => Value::String(text),
-        // Blob members are already Base64, so this byte string is misplaced. It becomes `[[]]`, which no
-        // shape accepts, and validation then names the member.
+        // `decode` has already converted the blob members, so this byte string is misplaced. It becomes
+        // `[[]]`, which no shape accepts, so that validation rejects it with the member's name.
         Cbor::Bytes(_) => Value::Array(vec![Value::Array(Vec::new())]),
         Cbor::Tag(_, inner) => to_json(*inner)?,
         Cbor::Array(items) => Value::Array(items.into_iter().map(to_json).collect::<Result<_, _>>()?),
@@ -78,6 +80,7 @@ fn integer_to_json(number: i128) -> Value {
         return signed.into();
     }
 
-    // An integer that needs more than 64 bits becomes `i64::MIN`. No member accepts either value.
+    // A JSON value can't hold an integer below `i64::MIN`, so such an integer is clamped. The result is still
+    // out of range for every integer member.
     u64::try_from(number).map_or(Value::from(i64::MIN), Value::from)
 }

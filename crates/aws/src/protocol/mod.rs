@@ -99,8 +99,8 @@ impl Protocol {
         self.read_input(body, &[])
     }
 
-    /// Decodes the input of an operation into a JSON object. In every protocol, the blobs among `members` end
-    /// up as Base64 strings.
+    /// Decodes the input of an operation into a JSON object. `members` describes the input, so that blobs
+    /// become Base64 strings in CBOR too.
     pub(crate) fn read_input(self, body: &[u8], members: &[Member]) -> Result<Value, Exception> {
         if body.is_empty() {
             return Ok(Value::Object(Map::new()));
@@ -150,7 +150,8 @@ impl Protocol {
             _ => (*name).to_owned(),
         };
 
-        // These two exceptions belong to no API's model. AWS always capitalizes their `Message` member.
+        // These two exceptions belong to no API's model. AWS spells their member `Message`, even in APIs
+        // whose own exceptions have `message`.
         let is_common = ["AccessDeniedException", "SerializationException"].contains(name);
         let message_member = if is_common { "Message" } else { api.message_member };
 
@@ -159,7 +160,7 @@ impl Protocol {
     }
 }
 
-/// Returns the service that a JSON or CBOR request names, for comparison with [`Api::target`].
+/// Returns the name of the service that a JSON or CBOR request is for, for comparison with [`Api::target`].
 pub(crate) fn target_service<'a>(path: &'a str, headers: &'a HeaderMap) -> Option<&'a str> {
     match path.strip_prefix("/service/") {
         Some(rest) => rest.split('/').next(),

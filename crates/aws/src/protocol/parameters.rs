@@ -57,7 +57,7 @@ fn form_decoded(text: &[u8]) -> String {
     percent_decoded(&with_spaces)
 }
 
-/// Decodes the escapes in a part of a URL, such as `%2F`. A malformed escape stays as it is, and invalid
+/// Decodes the escapes in a part of a URL, such as `%2F`. A malformed escape is copied unchanged, and invalid
 /// UTF-8 is replaced with U+FFFD.
 pub fn percent_decoded(text: &[u8]) -> String {
     let mut decoded = Vec::with_capacity(text.len());

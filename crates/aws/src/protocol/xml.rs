@@ -5,7 +5,7 @@ use crate::Exception;
 /// The XML namespace of STS responses.
 const NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";
 
-/// Encodes the response to a successful call. Each member becomes an element that contains only text.
+/// Encodes the response to a successful call. Each of `members` is the name and the text of an element.
 pub(crate) fn response(operation: &str, members: &[(&str, &str)], request_id: &str) -> Vec<u8> {
     let members: String = members.iter().map(|(name, text)| element(name, text)).collect();
     let id = element("RequestId", request_id);
@@ -19,16 +19,17 @@ pub(crate) fn response(operation: &str, members: &[(&str, &str)], request_id: &s
 
 /// Encodes the response to a failed call.
 pub(crate) fn error(exception: &Exception, request_id: &str) -> Vec<u8> {
-    let kind = if exception.status < 500 { "Sender" } else { "Receiver" };
-    let parts = [("Type", kind), ("Code", error_code(exception.name)), ("Message", &exception.message)];
+    let party_at_fault = if exception.status < 500 { "Sender" } else { "Receiver" };
+    let parts =
+        [("Type", party_at_fault), ("Code", error_code(exception.name)), ("Message", &exception.message)];
     let parts: String = parts.iter().map(|(name, text)| element(name, text)).collect();
     let id = element("RequestId", request_id);
 
     format!("<ErrorResponse xmlns=\"{NAMESPACE}\"><Error>{parts}</Error>{id}</ErrorResponse>").into_bytes()
 }
 
-/// Returns the code under which an exception is reported in XML. Clients act on some of these codes, such as
-/// the code for expired credentials.
+/// Returns the code under which an exception is reported in XML. The codes must be AWS's, because clients act
+/// on some of them, such as the code for expired credentials.
 pub(crate) fn error_code(name: &'static str) -> &'static str {
     match name {
         "IncompleteSignatureException" => "IncompleteSignature",
@@ -49,7 +50,7 @@ pub(crate) fn element(name: &str, text: &str) -> String {
             '<' => escaped.push_str("&lt;"),
             '>' => escaped.push_str("&gt;"),
             '\t' | '\n' => escaped.push(character),
-            // XML 1.0 forbids most other control characters, even as escapes.
+            // Replace the other control characters, because XML 1.0 forbids most of them even as escapes.
             character if character.is_control() || matches!(character, '\u{fffe}' | '\u{ffff}') => {
                 escaped.push('\u{fffd}')
             }

@@ -1,5 +1,8 @@
 //! Handles one HTTP request: finds its API, authorizes the caller, validates the input, and calls the
 //! service.
+//!
+//! An optional [`Interceptor`] sees each valid call first. It can delay the call, fail it, or alter its
+//! response, which is how the daemon injects faults.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -22,8 +25,8 @@ use crate::{Access, Caller, Exception, Operation, Protocol, Service};
 pub(super) struct Dispatcher {
     access: Access,
     responses: Arc<ResponseCache>,
-    /// The served APIs. The list must not be empty, because the first API reports the errors of requests that
-    /// name no known API.
+    /// The served APIs. The list must not be empty, because a request for an unknown API gets its error in
+    /// the format of the first API.
     services: Vec<Arc<dyn Service>>,
     interceptor: Option<Arc<dyn Interceptor>>,
 }
@@ -84,6 +87,7 @@ impl Dispatcher {
 
     /// Responds to a request for a service's file, such as a CRL. Returns `None` for any other request.
     fn serve_file(&self, request: &HttpRequest<'_>) -> Option<HttpResponse> {
+        // A request with one of these headers is an API call, whatever its path is.
         if ["x-amz-target", "smithy-protocol"].iter().any(|name| request.headers.contains_key(*name)) {
             return None;
         }
@@ -101,16 +105,17 @@ impl Dispatcher {
         unsupported::reject(&served, path, query, headers)
     }
 
-    /// Handles the call of an operation. Blocks until the operation returns, unless the interceptor delays
-    /// the call, in which case the reply is deferred.
+    /// Handles an API call. Blocks until the operation returns, unless the interceptor delays the call, in
+    /// which case the reply is deferred.
     fn call(&self, request: &HttpRequest<'_>) -> Reply {
         let request_id = request_id();
         let protocol = Protocol::detect(request.path, request.query, request.headers);
         let service = self.find_service(protocol, request.path, request.headers);
-        let call = match self.authorize(&service, request, protocol, &request_id) {
+        let call = match self.authorize_and_validate(&service, request, protocol, &request_id) {
             Ok(call) => call,
             Err(exception) => {
-                return Reply::Now(respond(&*service, request, protocol, request_id, Err(exception)));
+                let response = count_and_respond(&*service, request, protocol, request_id, Err(exception));
+                return Reply::Now(response);
             }
         };
 
@@ -121,7 +126,7 @@ impl Dispatcher {
         let responses = Arc::clone(&self.responses);
         let finish = move |request: &HttpRequest<'_>| {
             let result = call.finish(request, interception, &responses);
-            respond(&*service, request, protocol, request_id, result)
+            count_and_respond(&*service, request, protocol, request_id, result)
         };
         match delay {
             Some(delay) => Reply::Deferred(delay, Box::new(finish)),
@@ -129,8 +134,9 @@ impl Dispatcher {
         }
     }
 
-    /// Returns the service that a request names, or the first service if the request names no known service.
+    /// Returns the service that a request is for, or the first service if the request's target is unknown.
     fn find_service(&self, protocol: Protocol, path: &str, headers: &HeaderMap) -> Arc<dyn Service> {
+        // STS is the only API that uses the query protocol.
         if protocol == Protocol::Query {
             return Arc::new(Sts);
         }
@@ -140,8 +146,9 @@ impl Dispatcher {
         Arc::clone(named.unwrap_or(&self.services[0]))
     }
 
-    /// Authorizes the caller, and then decodes and validates the input.
-    fn authorize(
+    /// Authorizes the caller, and then decodes and validates the input. The service is notified if the input
+    /// violates the model.
+    fn authorize_and_validate(
         &self,
         service: &Arc<dyn Service>,
         request: &HttpRequest<'_>,
@@ -198,7 +205,8 @@ impl AuthorizedCall {
             None => self.execute(request, Delivery::Sent, responses),
         };
 
-        // If the interception failed the call without executing it, the service hasn't seen the call yet.
+        // If the interception failed the call without executing it, the service hasn't seen the call. Notify
+        // the service, so that it can record the failure.
         let was_executed = self.input.take().is_none();
         if !was_executed && let Err(exception) = &result {
             self.service.on_rejected(&self.caller, self.operation, exception);
@@ -220,13 +228,15 @@ impl AuthorizedCall {
         let mut input = self.input.take().expect("an attempt is carried out once");
         let mut caller = Cow::Borrowed(&self.caller);
         if let Delivery::Unusual(unusual) = delivery {
+            // A short page is produced by requesting a single item. Any other unusual response is passed to
+            // the service, as a form of signature.
             match self.operation.page_size() {
                 Some(member) if matches!(unusual, UnusualAnswer::ShortPage) => input[member] = 1.into(),
                 _ => caller.to_mut().chosen_signature = Some(unusual),
             }
         }
 
-        responses.once(attempt, || self.call_service(&caller, input))
+        responses.execute_once(attempt, || self.call_service(&caller, input))
     }
 
     fn call_service(&self, caller: &Caller, input: Value) -> CallResult {
@@ -245,7 +255,7 @@ impl AuthorizedCall {
 }
 
 /// Adds a finished call to the service's statistics, and returns the call's HTTP response.
-fn respond(
+fn count_and_respond(
     service: &dyn Service,
     request: &HttpRequest<'_>,
     protocol: Protocol,

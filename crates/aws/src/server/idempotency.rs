@@ -1,10 +1,11 @@
 //! Recognizes retried calls, so that a retry doesn't create a resource twice.
 //!
 //! An SDK retries a call when the connection breaks or the response is late. All attempts carry the same
-//! invocation ID, and a header with the attempt's number. A first attempt is always executed, even if its ID
-//! is known, because different calls can share an ID: tests replace the SDK's ID generator. The response is
-//! then cached for a few minutes. A retry waits for the earlier attempt to finish, and gets the same
-//! response.
+//! invocation ID, and a header with the attempt's number. The response to a call is cached for a few minutes.
+//! A retry waits for the earlier attempt to finish, and gets the same response.
+//!
+//! A first attempt is always executed, even if its ID is in the cache. Different calls can share an ID,
+//! because some tests replace the SDK's ID generator.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -31,7 +32,8 @@ const RETRY_HEADERS: [&str; 2] = ["amz-sdk-retry", "aws-sdk-retry"];
 
 type Sha256Digest = [u8; 32];
 
-/// The place for a call's response body. The attempt that executes the call holds the lock until it finishes.
+/// Holds a call's response body once the call has succeeded. The attempt that executes the call keeps the
+/// slot locked until it finishes.
 type Slot = Arc<Mutex<Option<Vec<u8>>>>;
 
 /// One attempt at a call: the first request, or a retry.
@@ -49,10 +51,16 @@ pub(super) struct ResponseCache(Mutex<Entries>);
 
 #[derive(Default)]
 struct Entries {
-    /// The request digest and the slot of the latest call with each ID.
-    slots: HashMap<Sha256Digest, (Sha256Digest, Slot)>,
+    /// The latest call with each ID.
+    slots: HashMap<Sha256Digest, CachedCall>,
     /// The arrival time, ID and slot of each call, oldest first, for eviction.
     order: VecDeque<(Instant, Sha256Digest, Slot)>,
+}
+
+struct CachedCall {
+    /// The [`Attempt::request`] digest, which a retry must match.
+    request: Sha256Digest,
+    slot: Slot,
 }
 
 impl Attempt {
@@ -72,7 +80,7 @@ impl Attempt {
 impl ResponseCache {
     /// Returns the cached response body if `attempt` retries an earlier call, and calls `execute` otherwise.
     /// Errors aren't cached, so the retry of a failed call is executed again.
-    pub(super) fn once(
+    pub(super) fn execute_once(
         &self,
         attempt: Option<Attempt>,
         execute: impl FnOnce() -> Result<Vec<u8>, Exception>,
@@ -108,13 +116,13 @@ impl Entries {
         self.evict(now);
 
         if attempt.is_retry
-            && let Some((request, slot)) = self.slots.get(&attempt.id)
+            && let Some(CachedCall { request, slot }) = self.slots.get(&attempt.id)
             && *request == attempt.request
         {
             return Some(Arc::clone(slot));
         }
 
-        self.slots.insert(attempt.id, (attempt.request, Arc::clone(new_slot)));
+        self.slots.insert(attempt.id, CachedCall { request: attempt.request, slot: Arc::clone(new_slot) });
         self.order.push_back((now, attempt.id, Arc::clone(new_slot)));
         None
     }
@@ -126,8 +134,9 @@ impl Entries {
                 break;
             }
 
-            // A later call with the same ID may have replaced the slot, and that call must stay.
-            if self.slots.get(id).is_some_and(|(_, slot)| Arc::ptr_eq(slot, oldest)) {
+            // Remove the entry only if it's still this call's. A later call with the same ID may have
+            // replaced it.
+            if self.slots.get(id).is_some_and(|call| Arc::ptr_eq(&call.slot, oldest)) {
                 self.slots.remove(id);
             }
             self.order.pop_front();

@@ -40,9 +40,9 @@ pub trait Interception: Send {
 pub enum Delivery {
     /// The client receives the response, and a retry would get the same response.
     Sent,
-    /// The response is lost. A retry executes the operation again, as on AWS.
+    /// The response is lost, and isn't cached. A retry executes the operation again, as on AWS.
     Lost,
-    /// The client receives a response that is unusual in the given way, such as a short page.
+    /// The client receives a valid but unusual response, such as a page with fewer items than requested.
     Unusual(UnusualAnswer),
 }
 
@@ -54,7 +54,7 @@ pub struct ApiCall<'a> {
     pub caller: &'a Caller,
     /// The operation that is called.
     pub operation: Operation,
-    /// The ID of the key, CA or cluster in the input, or the name of the alias.
+    /// The ID of the key, CA or cluster in the input, or the name of the alias in the input.
     pub resource: Option<String>,
     /// The `SigningAlgorithm` member of the input.
     pub signing_algorithm: Option<String>,
@@ -84,9 +84,11 @@ impl ApiCall<'_> {
     }
 }
 
-/// Returns the ID or alias name of the first resource in an input. An ARN is reduced to its last part.
+/// Returns the ID or alias name of the first resource in an input. An ARN is reduced to the ID or alias name
+/// at its end.
 pub(super) fn resource_id(input: &Value) -> Option<String> {
     let name = named_resources(input).next()?;
+    // An ARN has the form `arn:PARTITION:SERVICE:REGION:ACCOUNT:RESOURCE`.
     let name = name.strip_prefix("arn:").and_then(|arn| arn.splitn(5, ':').nth(4)).unwrap_or(name);
     Some(name.trim_start_matches("key/").trim_start_matches("certificate-authority/").to_owned())
 }

@@ -40,7 +40,7 @@ pub enum StartError {
 }
 
 impl ApiServer {
-    /// Starts an HTTP server in the background, with the default limits.
+    /// Starts an HTTP server in the background, with the default limits. `services` must not be empty.
     ///
     /// # Errors
     ///

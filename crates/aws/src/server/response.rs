@@ -12,8 +12,8 @@ pub(super) fn success_response(protocol: Protocol, body: Vec<u8>, request_id: St
     HttpResponse { status: 200, headers: common_headers(protocol, request_id), body }
 }
 
-/// Logs a failed call, and returns its response. For the exception [`AWS_NO_REPLY`], which a fault plan
-/// injects, the connection is closed without a response.
+/// Logs a failed call, and returns its response. [`AWS_NO_REPLY`] isn't a real exception but an injected
+/// fault, for which the connection is closed without a response.
 pub(super) fn error_response(
     protocol: Protocol,
     api: &Api,

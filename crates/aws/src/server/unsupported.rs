@@ -10,7 +10,8 @@ use crate::protocol::parameters::Parameters;
 use crate::protocol::target_service;
 use crate::{Api, Exception, Protocol, quoted, s3, sts};
 
-/// The services other than S3 whose clients expect XML errors, although their requests aren't forms.
+/// The services, other than S3, that use AWS's REST-XML protocol. Their clients expect errors in XML, which
+/// [`Protocol::detect`] can't tell from the request.
 const REST_XML_SERVICES: [&str; 2] = ["cloudfront", "route53"];
 
 /// Returns an error response for a request to an unsupported service. Returns `None` if the request may be
@@ -26,6 +27,8 @@ pub(super) fn reject(
         return None;
     }
 
+    // Identify the unsupported service by the signature's scope, or else by the request's target. A request
+    // that has neither an unsupported scope nor a target isn't rejected here.
     let scopes: Vec<_> = served.iter().map(|api| api.scope).collect();
     let service = match signed_service(query, headers) {
         Some(scope) if scope != sts::SCOPE && !scopes.contains(&scope.as_str()) => scope,
@@ -51,6 +54,7 @@ pub(super) fn reject(
     } else {
         Protocol::detect(path, query, headers)
     };
+    // Encoding an error takes an `Api`. The unsupported service has none, so pass that of STS.
     Some(error_response(protocol, &sts::API, &exception, request_id()))
 }
 

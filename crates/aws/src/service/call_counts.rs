@@ -13,11 +13,11 @@ use crate::Exception;
 
 /// How long a failed call counts as recent.
 const WINDOW: Duration = Duration::from_secs(5 * 60);
-/// How many recent client errors of one kind are reported as a problem. A few such errors are normal, because
-/// correct clients use failing calls to find out which resources exist.
+/// The number of recent client errors of one kind at which they are reported. Fewer such errors are normal,
+/// because correct clients use failing calls to find out which resources exist.
 const CLIENT_ERROR_THRESHOLD: usize = 50;
-/// The maximum number of characters that are kept of an exception's message, which can quote the request.
-const MAX_MESSAGE: usize = 300;
+/// The length to which a stored exception message is truncated, because the message can quote the request.
+const MAX_MESSAGE_CHARS: usize = 300;
 /// The exceptions that are normal results of correct calls, and therefore never indicate a problem.
 const EXPECTED_EXCEPTIONS: [&str; 4] = [
     "DryRunOperationException",
@@ -34,9 +34,15 @@ pub struct CallCounts(Mutex<Tables>);
 struct Tables {
     /// The number of calls, by operation and exception.
     totals: BTreeMap<(&'static str, Option<&'static str>), u64>,
-    /// The latest series of failures for each operation and exception, with the times of the series' last
-    /// [`CLIENT_ERROR_THRESHOLD`] calls, newest first.
-    failing: BTreeMap<(&'static str, &'static str), (FailingCalls, VecDeque<Instant>)>,
+    /// The latest series of failures, by operation and exception.
+    failing: BTreeMap<(&'static str, &'static str), Series>,
+}
+
+#[derive(Debug)]
+struct Series {
+    calls: FailingCalls,
+    /// The times of the last [`CLIENT_ERROR_THRESHOLD`] calls, newest first.
+    times: VecDeque<Instant>,
 }
 
 /// How many calls of an operation had one outcome.
@@ -81,15 +87,18 @@ impl CallCounts {
 
         // Continue the current series of failures, or start a new series after a quiet period.
         let (count, since, mut times) = match tables.failing.remove(&(operation, error.name)) {
-            Some((calls, times)) if now - calls.last < WINDOW => (calls.count + 1, calls.since, times),
+            Some(Series { calls, times }) if now - calls.last < WINDOW => {
+                (calls.count + 1, calls.since, times)
+            }
             _ => (1, now, VecDeque::new()),
         };
         times.push_front(now);
         times.truncate(CLIENT_ERROR_THRESHOLD);
 
-        let exception = Exception { message: error.message.chars().take(MAX_MESSAGE).collect(), ..*error };
+        let exception =
+            Exception { message: error.message.chars().take(MAX_MESSAGE_CHARS).collect(), ..*error };
         let calls = FailingCalls { operation, exception, peer, count, since, last: now };
-        tables.failing.insert((operation, error.name), (calls, times));
+        tables.failing.insert((operation, error.name), Series { calls, times });
     }
 
     /// Returns the number of calls for each operation and outcome.
@@ -106,12 +115,13 @@ impl CallCounts {
     /// were frequent recently. Within each group, the longest series comes first.
     pub fn failing(&self, now: Instant) -> Vec<FailingCalls> {
         let tables = self.0.lock();
-        let recent = tables.failing.values().filter(|(calls, times)| {
+        let recent = tables.failing.values().filter(|Series { calls, times }| {
             let threshold = if calls.is_internal() { 1 } else { CLIENT_ERROR_THRESHOLD };
+            // Since `times` is newest first, this tests that at least `threshold` calls are recent.
             times.get(threshold - 1).is_some_and(|time| now - *time < WINDOW)
         });
 
-        let mut failing: Vec<_> = recent.map(|(calls, _)| calls.clone()).collect();
+        let mut failing: Vec<_> = recent.map(|series| series.calls.clone()).collect();
         failing.sort_by_key(|calls| std::cmp::Reverse((calls.is_internal(), calls.count)));
         failing
     }
@@ -143,7 +153,7 @@ mod tests {
         assert_eq!(fail(49, 400, "NotFound"), []);
         assert_eq!(fail(1, 400, "NotFound"), [("NotFound", 50)]);
         assert_eq!(fail(1, 500, "Internal"), [("Internal", 1), ("NotFound", 50)]);
-        assert_eq!(counts.failing(now)[0].exception.message.len(), MAX_MESSAGE);
+        assert_eq!(counts.failing(now)[0].exception.message.len(), MAX_MESSAGE_CHARS);
         assert!(counts.failing(now + WINDOW).is_empty());
         assert_eq!(counts.totals().iter().map(|total| total.count).sum::<u64>(), 151);
     }

@@ -1,4 +1,7 @@
-//! The interface through which the daemon manages a service that keeps records.
+//! The interface through which the daemon manages an AWS service that has persistent records.
+//!
+//! A service that uses keys, such as KMS, normally keeps them in an HSM cluster of its own, and refers to
+//! them from its records.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -16,7 +19,7 @@ pub trait HostedService: Service {
     /// Returns the store with the service's records.
     fn store(&self) -> &Arc<dyn Store>;
 
-    /// Returns all records as of one revision, for a backup.
+    /// Returns a consistent snapshot of all records, for a backup.
     fn export(&self) -> Result<Export, RecordsError>;
 
     /// Applies the changes that other machines have made to the records, if the store is in etcd.
@@ -25,8 +28,8 @@ pub trait HostedService: Service {
     /// Returns the handle that wakes and stops the thread in [`Self::run`].
     fn worker(&self) -> &Worker;
 
-    /// Does one round of the scheduled background work. Returns the delay before the next round, which waking
-    /// the worker cuts short.
+    /// Does one round of the scheduled background work, and returns the delay before the next round.
+    /// [`Worker::wake`] cuts that delay short.
     fn work(&self) -> Result<Duration, Exception>;
 
     /// Returns the service's current problems, for `strongroom status` and the console.
@@ -39,7 +42,7 @@ pub trait HostedService: Service {
     }
 
     /// Returns the kind and the name of each resource that isn't being deleted, for `strongroom explore`.
-    /// Generated IDs differ from run to run, so the name is empty unless a user has chosen it.
+    /// The name is empty unless a user has chosen it, because generated IDs can't be compared across runs.
     fn resources(&self) -> Vec<(&'static str, String)>;
 
     /// Returns the key material that the records refer to. After a restore, some of this material can be
@@ -63,8 +66,8 @@ pub trait HostedService: Service {
         Vec::new()
     }
 
-    /// Returns the name of each cluster in the records, including deleted clusters, and whether the cluster
-    /// has an HSM with a node.
+    /// Returns the clusters that the service has created for its callers, including deleted clusters. Each
+    /// pair is a cluster's name, and whether the cluster has a node.
     fn managed_clusters(&self) -> Vec<(String, bool)> {
         Vec::new()
     }
@@ -117,7 +120,7 @@ pub struct KeyMaterial {
     pub is_imported: bool,
 }
 
-/// The role of one version of key material, in a key that can be rotated.
+/// The role of one version of a key's material. Rotating a key adds a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MaterialVersion {
     /// The material is used to encrypt or sign.

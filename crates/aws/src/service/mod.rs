@@ -17,7 +17,7 @@ use strongroom_http::{HttpRequest, HttpResponse};
 use crate::model::validation::validate;
 use crate::{Access, CallCounts, Caller, Exception, Member, Protocol, quoted};
 
-/// The input members that name the resource of a call, in order of precedence.
+/// The input members that can identify the resource that a call uses, in order of precedence.
 const RESOURCE_MEMBERS: [&str; 6] =
     ["KeyId", "TargetKeyId", "DestinationKeyId", "AliasName", "CertificateAuthorityArn", "ClusterId"];
 
@@ -75,8 +75,8 @@ pub struct Operation {
     pub name: &'static str,
     /// The members of the operation's input.
     pub input: &'static [Member],
-    /// Whether the operation creates, changes or deletes something. The retry of such a call isn't executed
-    /// again, but gets the response of the first attempt.
+    /// Whether the operation creates, changes or deletes something. A retry of such a call isn't executed
+    /// again, but gets the response to the first attempt.
     pub changes: bool,
 }
 
@@ -132,7 +132,8 @@ pub trait Service: Send + Sync {
         protocol: Protocol,
     ) -> Result<Vec<u8>, Exception>;
 
-    /// Returns the names by which a fault plan can select the resources that a call uses.
+    /// Returns the names of the resources that a call uses. A fault plan (a test's list of faults to inject)
+    /// can select calls by these names.
     fn resource_names(&self, _caller: &Caller, input: &Value) -> Vec<String> {
         named_resources(input).map(str::to_owned).collect()
     }
@@ -146,7 +147,8 @@ pub trait Service: Send + Sync {
     fn on_rejected(&self, _caller: &Caller, _operation: Operation, _exception: &Exception) {}
 
     /// Responds to a request for a file, such as a CRL, or returns `None` if the service has no file at the
-    /// request's path. The request isn't authenticated, so the service must use `access` for private files.
+    /// request's path. The request isn't authenticated yet, so the service must check it with `access` before
+    /// serving a private file.
     fn fetch(&self, _request: &HttpRequest<'_>, _access: &Access) -> Option<HttpResponse> {
         None
     }

@@ -2,8 +2,13 @@
 
 /// Defines `OPERATIONS`, and a function `dispatch` that calls the method of an operation.
 ///
-/// Each row has four columns: the operation's name, the method that implements it, the constant in the module
-/// `model` that lists its input members, and whether it changes anything.
+/// The first line declares the types of `dispatch`, and the function `$invoke`. Each further row has four
+/// columns:
+///
+/// 1. the operation's name,
+/// 2. the method that implements the operation,
+/// 3. the constant in the calling crate's `model` module that lists the input members,
+/// 4. whether the operation changes anything.
 ///
 /// `dispatch(service, name, request)` calls `$invoke(service, request, method)`, which must decode the
 /// method's input and encode its output.

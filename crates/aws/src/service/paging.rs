@@ -1,5 +1,5 @@
-//! Pagination of lists. A page starts after the key of the previous page's last item, even if that item has
-//! been deleted in the meantime.
+//! Pagination of lists. Each item has a key, by which the list is sorted. A page starts after the key of the
+//! previous page's last item, even if that item has been deleted in the meantime.
 
 use base64ct::{Base64UrlUnpadded, Encoding};
 use sha2::{Digest, Sha256};
@@ -8,9 +8,9 @@ const DIGEST_LEN: usize = 8;
 
 /// The identity of a paginated list: a string built from the operation, account, region and filters.
 ///
-/// A pagination token (`NextToken` or `Marker`) only marks a position, and grants no access. The token
-/// contains a digest of the list's identity, so a token from another list is rejected instead of skipping
-/// items.
+/// A pagination token (`NextToken` or `Marker`) only marks a position, and grants no access. It's the Base64
+/// of a short digest followed by an item's key. The digest covers the list's identity, so that a token from
+/// another list is rejected. Such a token would otherwise skip items silently.
 #[derive(Debug)]
 pub struct List(pub String);
 

@@ -1,4 +1,4 @@
-//! A stand-in for an API whose records can't be opened.
+//! A stand-in for an API that can't be served because its stored records can't be opened.
 
 use serde_json::Value;
 use strongroom_http::{HttpRequest, HttpResponse};
@@ -10,21 +10,21 @@ use crate::{Access, Api, Caller, Exception, Operation, Protocol, Service, reques
 pub struct UnavailableService {
     api: &'static Api,
     operations: &'static [Operation],
-    is_file: fn(&HttpRequest<'_>) -> bool,
+    is_file_request: fn(&HttpRequest<'_>) -> bool,
     cause: String,
 }
 
 impl UnavailableService {
     /// Creates the stand-in. `cause` explains why the API is unavailable, and which command repairs it.
     pub fn new(api: &'static Api, operations: &'static [Operation], cause: String) -> Self {
-        Self { api, operations, is_file: |_| false, cause }
+        Self { api, operations, is_file_request: |_| false, cause }
     }
 
-    /// Makes the stand-in also fail requests for the API's files, such as CRLs. `is_file` recognizes such
-    /// requests.
+    /// Makes the stand-in also fail requests for the API's files, such as CRLs. `is_file_request` recognizes
+    /// such requests.
     #[must_use]
-    pub fn with_files(self, is_file: fn(&HttpRequest<'_>) -> bool) -> Self {
-        Self { is_file, ..self }
+    pub fn with_files(self, is_file_request: fn(&HttpRequest<'_>) -> bool) -> Self {
+        Self { is_file_request, ..self }
     }
 
     fn exception(&self, cause: &str) -> Exception {
@@ -47,12 +47,12 @@ impl Service for UnavailableService {
     }
 
     fn fetch(&self, request: &HttpRequest<'_>, access: &Access) -> Option<HttpResponse> {
-        if !(self.is_file)(request) {
+        if !(self.is_file_request)(request) {
             return None;
         }
 
-        // Anyone can request a CRL, but the cause contains paths on the daemon's machine. Only authorized
-        // callers may see those paths.
+        // Show the cause only to authorized callers. Anyone can request a CRL, and the cause contains paths
+        // on the daemon's machine.
         let is_authorized = access.authorize(request, &s3::API, &request_id()).is_ok();
         let cause = if is_authorized { &self.cause } else { "`strongroom status` says why" };
         Some(s3::error_response(&self.exception(cause)))

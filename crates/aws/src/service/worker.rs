@@ -20,7 +20,7 @@ pub struct Worker {
 struct State {
     is_woken: bool,
     is_stopped: bool,
-    /// How often [`Worker::flush`] was called.
+    /// The number of calls to [`Worker::flush`].
     flushes_requested: u64,
     /// The value of `flushes_requested` at the start of the last round that left no immediate work.
     flushes_done: u64,
@@ -28,7 +28,7 @@ struct State {
     failure: Option<(Exception, Instant)>,
 }
 
-/// A task that a service keeps retrying without success, for `strongroom status` and the console.
+/// A task that a service keeps retrying without success. `strongroom status` and the console report it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceProblem {
     /// The name of the cluster under which the problem is listed.
@@ -46,6 +46,8 @@ impl Worker {
     /// round. A round that fails is retried after two seconds.
     pub fn run(&self, mut round: impl FnMut() -> Result<Duration, Exception>) {
         while !self.is_stopped() {
+            // Read the counter before the round, because a flush that is requested during the round must
+            // wait for another one.
             let flushes_requested = self.state.lock().flushes_requested;
             let result = round();
 
@@ -70,7 +72,7 @@ impl Worker {
         }
     }
 
-    /// Returns a problem with the given cluster and description if the last round failed.
+    /// Returns a problem if the last round failed. `cluster` and `text` become the fields of the same names.
     pub fn problem(&self, cluster: &str, text: &str) -> Option<ServiceProblem> {
         self.state.lock().failure.as_ref().map(|(error, since)| ServiceProblem {
             cluster: cluster.to_owned(),

@@ -2,27 +2,29 @@
 
 use crate::Timestamp;
 
-/// The maximum difference between two correct clocks, also on different machines, in seconds.
-const CLOCK_TOLERANCE: i64 = 3600;
+/// The maximum difference between two clocks that both count as correct, even on different machines.
+const CLOCK_TOLERANCE_SECONDS: i64 = 3600;
 
 /// A source of the current time, which tests can replace.
 pub trait Clock: Send + Sync {
     /// Returns the current time.
     fn now(&self) -> Timestamp;
 
-    /// Returns the time by which irreversible steps, such as deleting a key, are scheduled. After the system
-    /// clock jumps ahead, the confirmed time stays behind [`Self::now`] until the new time has held for a
-    /// day.
+    /// Returns the *confirmed time*, which decides when irreversible steps such as deleting a key happen.
+    ///
+    /// It normally equals [`Self::now`]. After the system clock jumps ahead, it lags behind until the jump
+    /// has lasted a day, so that a wrong clock doesn't cause early deletions.
     fn confirmed(&self) -> Timestamp {
         self.now()
     }
 
     /// Returns whether the clock has jumped ahead and the new time isn't confirmed yet.
     ///
-    /// No waiting period should start in this state. Measured by one of the two times the period would be too
-    /// long, and by the other too short.
+    /// No waiting period should start in this state, because it has no right start time. A period that starts
+    /// at [`Self::now`] is too long if the jump is undone, and one that starts at [`Self::confirmed`] is too
+    /// short if the jump is confirmed.
     fn is_in_doubt(&self) -> bool {
-        self.now() > self.confirmed().plus_seconds(CLOCK_TOLERANCE)
+        self.now() > self.confirmed().plus_seconds(CLOCK_TOLERANCE_SECONDS)
     }
 }
 
@@ -38,8 +40,8 @@ impl Clock for SystemClock {
 
 /// Returns whether a period of `seconds` that ends at `end` is still running.
 ///
-/// If `end` is further away than the period's length, the period started while the clock was ahead. Such a
-/// period counts as over.
+/// If `end` is further away than the period's length, the period started while the clock was wrongly ahead.
+/// Such a period counts as over, because it would otherwise last too long.
 pub fn lasts(seconds: i64, end: Timestamp, now: Timestamp) -> bool {
-    now < end && end <= now.plus_seconds(seconds + CLOCK_TOLERANCE)
+    now < end && end <= now.plus_seconds(seconds + CLOCK_TOLERANCE_SECONDS)
 }

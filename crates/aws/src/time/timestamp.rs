@@ -1,4 +1,4 @@
-//! Timestamps, and their formats in policies, signatures, trail records and API responses.
+//! Timestamps, and their formats in policies, signatures, CloudTrail records and API responses.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -65,7 +65,8 @@ impl Timestamp {
     }
 
     /// Parses a time in one of the forms that policies allow: seconds since 1970, a date such as
-    /// `2026-11-22`, or a date with a time in UTC such as `2026-11-22T03:40:59Z`.
+    /// `2026-11-22`, or a date with a time in UTC such as `2026-11-22T03:40:59Z`. A fraction of a second is
+    /// ignored.
     pub fn read(text: &str) -> Option<Self> {
         if let Ok(seconds) = text.parse::<u32>() {
             return Some(Self::from_seconds(seconds.into()));

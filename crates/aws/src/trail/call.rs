@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::members::response_elements;
 use crate::{Api, Caller, Exception, Operation, Timestamp};
 
-/// A finished call, with everything that its trail record needs.
+/// A finished call, with everything that its CloudTrail record needs.
 pub struct CompletedCall<'a> {
     /// The API that was called.
     pub api: &'a Api,
@@ -22,8 +22,8 @@ pub struct CompletedCall<'a> {
 }
 
 impl CompletedCall<'_> {
-    /// Returns the call's record, with `id` as its `eventID`.
-    pub fn record(self, id: &str) -> Value {
+    /// Builds the call's record. Writing it to the trail is up to the caller.
+    pub fn record(self, event_id: &str) -> Value {
         let Self { api, caller, operation, now, request, outcome } = self;
         let response = match outcome {
             Ok(response) if operation.changes => response_elements(response),
@@ -42,7 +42,7 @@ impl CompletedCall<'_> {
             "requestParameters": null_if_empty(request),
             "responseElements": null_if_empty(response),
             "requestID": caller.request_id,
-            "eventID": id,
+            "eventID": event_id,
             "readOnly": !operation.changes,
             "eventType": "AwsApiCall",
             "managementEvent": true,

@@ -1,5 +1,5 @@
-//! A log of API calls in the format of AWS CloudTrail (AWS CloudTrail User Guide, "CloudTrail record
-//! contents":
+//! The *trail*: a log of API calls in the format of AWS CloudTrail (AWS CloudTrail User Guide, "CloudTrail
+//! record contents":
 //! <https://docs.aws.amazon.com/awscloudtrail/latest/userguide/cloudtrail-event-reference-record-contents.html>).
 //!
 //! Each line of the file is one record, and contains neither secrets nor ciphertexts. A call succeeds even if
@@ -29,7 +29,7 @@ pub use retention::Retention;
 
 /// The minimum time between two searches for expired records.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(3600);
-/// How long a loss of records is reported after it happened.
+/// How long [`Trail::recent_loss`] keeps reporting a loss of records.
 const LOSS_REPORT_WINDOW: Duration = Duration::from_secs(3600);
 
 /// The log of API calls: the current file, and the rotated files beside it.
@@ -46,7 +46,8 @@ struct State {
     /// When [`Trail::expire`] last searched for expired records.
     last_expiry: Option<Instant>,
     /// The total number of lost records.
-    lost: u64,
+    lost_records: u64,
+    /// The latest series of losses, which may no longer be recent.
     loss: Option<Loss>,
 }
 
@@ -101,15 +102,15 @@ impl Trail {
         state.last_expiry = Some(Instant::now());
         self.close_if_changed(&mut state);
 
-        // A fault plan can move a service's clock ahead. Capping the time at the system clock keeps such a
-        // plan from deleting the records of its own test.
+        // A test can inject a fault that moves a service's clock ahead. Cap the time at the system clock, so
+        // that such a fault doesn't delete the test's own records.
         let now = clock.confirmed().min(Timestamp::now());
         if let Err(error) = state.retention.expire(&self.path, now) {
             tracing::warn!("the old records of {} can't be deleted: {error}", self.path.display());
         }
 
-        // Expiry may have removed the open file. Close the file here, so that its records don't count as
-        // lost.
+        // Expiry may have rotated or deleted the open file. Close it now, because `close_if_changed` would
+        // count the records in a deleted file as lost.
         state.file.take_if(|_| !self.path.exists());
     }
 
@@ -117,7 +118,7 @@ impl Trail {
     pub fn lost(&self) -> u64 {
         let mut state = self.state.lock();
         self.close_if_changed(&mut state);
-        state.lost
+        state.lost_records
     }
 
     /// Returns why records were lost in the last hour, if any were.
@@ -127,6 +128,7 @@ impl Trail {
         state.loss.clone().filter(|loss| loss.last.elapsed() < LOSS_REPORT_WINDOW)
     }
 
+    /// Appends a line, after rotating the file if the line would exceed the file's maximum size.
     fn append(&self, state: &mut State, line: &[u8]) -> io::Result<()> {
         self.close_if_changed(state);
         let (mut file, mut size) = match state.file.take() {
@@ -155,10 +157,12 @@ impl Trail {
         let Some((file, size)) = state.file.take() else { return };
         let Ok(opened) = files::status_of(&file) else { return };
 
-        if files::status(&self.path).is_ok_and(|named| named.identity == opened.identity && named.len == size)
-        {
+        let is_unchanged = files::status(&self.path)
+            .is_ok_and(|at_path| at_path.identity == opened.identity && at_path.len == size);
+        if is_unchanged {
             state.file = Some((file, size));
         } else if opened.is_deleted {
+            // The deleted file can still be read through the open handle. If that fails, count one record.
             self.record_loss(state, count_lines(file).unwrap_or(1), "was removed");
         }
     }
@@ -176,8 +180,8 @@ impl Trail {
         Ok((file, complete_size))
     }
 
-    /// Counts lost records, and logs a warning unless the recent loss had the same cause. `problem` completes
-    /// a sentence whose subject is the file.
+    /// Counts lost records, and logs a warning unless the recent loss had the same cause. `problem` follows
+    /// the file's name in the message, as "was removed" does.
     fn record_loss(&self, state: &mut State, count: u64, problem: &str) {
         let cause = format!("The file {} {problem}", self.path.display());
         let now = Instant::now();
@@ -187,7 +191,7 @@ impl Trail {
             tracing::warn!("records of calls are lost: {} {problem}", self.path.display());
         }
 
-        state.lost += count;
+        state.lost_records += count;
         state.loss = Some(Loss { cause, since: recent.map_or(now, |recent| recent.since), last: now });
     }
 }

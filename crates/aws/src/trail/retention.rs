@@ -1,5 +1,5 @@
-//! Rotates the trail's file, and deletes old files. The names of rotated files end with `.1`, `.2` and so on,
-//! where `.1` is the newest.
+//! Rotates the file of the [`Trail`](super::Trail), and deletes old files. The names of rotated files end
+//! with `.1`, `.2` and so on, where `.1` is the newest.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
@@ -52,6 +52,7 @@ impl Retention {
         }
         rename(path, &rotated_path(path, 1))?;
 
+        // Start with the space that the new current file can grow to, and add files from newest to oldest.
         let mut total_size = self.max_file_size();
         for number in rotated_numbers(path)? {
             let rotated = rotated_path(path, number);

@@ -39,8 +39,8 @@ texts! {
     RESOURCE_POLICY = Text::new(1, MAX_TEXT, None, "a policy");
     /// A value in a filter. The published model sets no limit for these values.
     FILTER_VALUE = Text::new(0, MAX_TEXT, None, "a text");
-    /// The published model allows 256 characters, which is too short for a token that contains a tag key of
-    /// maximum length.
+    /// A pagination token. The limit is raised from the published model's 256 characters, which is too short
+    /// for a token that contains a tag key of maximum length.
     NEXT_TOKEN = Text::new(0, 1024, None, "a token");
 }
 

@@ -1,11 +1,12 @@
-//! Constructors for the seven exceptions in the API's model. SDKs choose an exception class by the name.
+//! Constructors for the seven exceptions of the CloudHSM API. An SDK chooses the class that it raises by the
+//! exception's name.
 
 use strongroom_aws::Exception;
 
 use crate::API;
 
-/// Returns the exception for a request with an invalid member, or a request that the resource's state
-/// forbids.
+/// Returns the exception for a request that has an invalid member, or isn't allowed in the resource's current
+/// state.
 pub fn invalid(message: impl Into<String>) -> Exception {
     API.invalid(message)
 }

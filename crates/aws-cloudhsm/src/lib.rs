@@ -1,7 +1,7 @@
 //! The AWS CloudHSM API (`cloudhsmv2`), which manages clusters, HSMs and backups.
 //!
-//! [`shapes`] has the inputs and outputs of the 18 operations. [`resources::ResourceManager`] implements the
-//! operations, as a [`Service`](strongroom_aws::Service) with the table [`OPERATIONS`].
+//! [`shapes`] defines the inputs and outputs of the 18 operations, and [`OPERATIONS`] lists the operations.
+//! [`resources::ResourceManager`] implements them as a [`Service`](strongroom_aws::Service).
 
 #![forbid(unsafe_code)]
 

@@ -13,11 +13,11 @@ const TAG: Shape =
     Shape::Structure(&[required("Key", Shape::Text(&TAG_KEY)), required("Value", Shape::Text(&TAG_VALUE))]);
 const TAG_LIST: Shape = Shape::List(&TAG, 1, 50);
 const HSM_TYPE: Shape = Shape::Choice(HsmType::TEXTS);
-const RETENTION: Shape = Shape::Structure(&[
+const RETENTION_POLICY: Shape = Shape::Structure(&[
     required("Type", Shape::Choice(BackupRetentionType::TEXTS)),
     required("Value", Shape::TextOfNumber(7, 379)),
 ]);
-const ANY_TEXT: Shape = Shape::Text(&FILTER_VALUE);
+const ANY_FILTER_VALUE: Shape = Shape::Text(&FILTER_VALUE);
 
 pub(crate) static COPY_BACKUP_TO_REGION: &[Member] = &[
     required("DestinationRegion", Shape::Text(&REGION)),
@@ -26,7 +26,7 @@ pub(crate) static COPY_BACKUP_TO_REGION: &[Member] = &[
 ];
 
 pub(crate) static CREATE_CLUSTER: &[Member] = &[
-    optional("BackupRetentionPolicy", RETENTION),
+    optional("BackupRetentionPolicy", RETENTION_POLICY),
     required("HsmType", HSM_TYPE),
     optional("SourceBackupId", Shape::Text(&BACKUP_ARN)),
     required("SubnetIds", Shape::List(&Shape::Text(&SUBNET_ID), 1, 10)),
@@ -66,9 +66,9 @@ pub(crate) static DESCRIBE_BACKUPS: &[Member] = &[
     optional(
         "Filters",
         Shape::Filters(&[
-            ("backupIds", ANY_TEXT),
-            ("sourceBackupIds", ANY_TEXT),
-            ("clusterIds", ANY_TEXT),
+            ("backupIds", ANY_FILTER_VALUE),
+            ("sourceBackupIds", ANY_FILTER_VALUE),
+            ("clusterIds", ANY_FILTER_VALUE),
             ("states", Shape::Choice(BackupState::TEXTS)),
             ("neverExpires", Shape::TextOfBoolean),
         ]),
@@ -81,8 +81,8 @@ pub(crate) static DESCRIBE_CLUSTERS: &[Member] = &[
     optional(
         "Filters",
         Shape::Filters(&[
-            ("clusterIds", ANY_TEXT),
-            ("vpcIds", ANY_TEXT),
+            ("clusterIds", ANY_FILTER_VALUE),
+            ("vpcIds", ANY_FILTER_VALUE),
             ("states", Shape::Choice(ClusterState::TEXTS)),
         ]),
     ),
@@ -107,7 +107,7 @@ pub(crate) static MODIFY_BACKUP_ATTRIBUTES: &[Member] =
 
 pub(crate) static MODIFY_CLUSTER: &[Member] = &[
     optional("HsmType", HSM_TYPE),
-    optional("BackupRetentionPolicy", RETENTION),
+    optional("BackupRetentionPolicy", RETENTION_POLICY),
     required("ClusterId", Shape::Text(&CLUSTER_ID)),
 ];
 

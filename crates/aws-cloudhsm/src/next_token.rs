@@ -7,8 +7,8 @@ use strongroom_aws::{Caller, Exception};
 use crate::errors;
 use crate::shapes::Position;
 
-/// Returns the identity of the list that a request pages through. The identity consists of the operation, the
-/// account, the region, and all members other than those that select the page.
+/// Returns the identity of the list that a request pages through. A token is valid only for a list with the
+/// same identity: the same operation, account, region and input, apart from `NextToken` and `MaxResults`.
 pub(crate) fn requested_list(operation: &str, caller: &Caller, input: &Value) -> List {
     let mut input = input.clone();
     if let Value::Object(members) = &mut input {
@@ -19,7 +19,8 @@ pub(crate) fn requested_list(operation: &str, caller: &Caller, input: &Value) ->
     List(format!("{operation}\n{}\n{}\n{input}", caller.account, caller.region))
 }
 
-/// Replaces the `NextToken` in an input with the text of the [`Position`] that the token contains.
+/// Replaces the `NextToken` in an input with the text of the [`Position`] that the token contains, so that
+/// the member can be deserialized as a position. Fails if the token doesn't belong to `list`.
 pub(crate) fn replace_with_position(list: &List, input: &mut Value) -> Result<(), Exception> {
     let Some(token) = input.get_mut("NextToken") else { return Ok(()) };
 

@@ -27,7 +27,7 @@ pub trait Output {
     }
 }
 
-/// An output with the token for the next page.
+/// An output, with the token for the next page if the output is a page and more pages follow.
 struct PagedOutput<O> {
     output: O,
     next_token: Option<String>,
@@ -48,7 +48,8 @@ pub fn respond<I: DeserializeOwned, O: Output>(
     let list = next_token::requested_list(operation, caller, &input);
     next_token::replace_with_position(&list, &mut input)?;
 
-    // The input is validated, so deserializing fails only if the model and the shapes disagree.
+    // The input has been validated against the model, so a failure here is an internal error: the model and
+    // the input type disagree.
     let input = serde_json::from_value(input)
         .map_err(|error| errors::internal(format!("The request can't be read: {error}.")))?;
     let output = method(input)?;
@@ -66,8 +67,8 @@ impl<O: Output> Serialize for PagedOutput<O> {
     }
 }
 
-/// Implements [`Output`] for types that are the only member of their response. The member has the type's
-/// name.
+/// Implements [`Output`] for types that are the only member of their response. The member is named after the
+/// type.
 macro_rules! only_member {
     ($($output:ident),+) => {$(
         impl Output for $output {
@@ -113,6 +114,7 @@ impl Output for InitializeClusterOutput {
 
 impl Output for Option<ResourcePolicy> {
     fn write<M: SerializeMap>(&self, members: &mut M) -> Result<(), M::Error> {
+        // A resource without a policy is reported with an empty policy, rather than without the member.
         members.serialize_entry("Policy", self.as_ref().map_or("{}", ResourcePolicy::as_str))
     }
 }
@@ -124,7 +126,6 @@ impl Output for PolicyOutput {
     }
 }
 
-/// Writes a member if it has a value.
 fn write_optional<M: SerializeMap>(
     members: &mut M,
     name: &str,

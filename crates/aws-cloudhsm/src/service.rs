@@ -14,6 +14,7 @@ use crate::{Output, model, respond};
 /// The names that identify the CloudHSM API and its common exceptions on the wire.
 pub static API: Api = Api {
     name: "cloudhsmv2",
+    // AWS's internal name for CloudHSM, which clients send in `X-Amz-Target`.
     target: "BaldrApiService",
     scope: "cloudhsm",
     cbor_namespace: Some("com.amazonaws.cloudhsmv2"),
@@ -26,6 +27,7 @@ pub static API: Api = Api {
 operations! {
     fn dispatch(&ResourceManager, (&Caller, &str, Value, Protocol)) -> Vec<u8> = invoke;
 
+    // The columns: operation, method, input members in `model`, and whether the operation changes anything.
     CopyBackupToRegion copy_backup_to_region COPY_BACKUP_TO_REGION true,
     CreateCluster create_cluster CREATE_CLUSTER true,
     CreateHsm create_hsm CREATE_HSM true,
@@ -46,7 +48,8 @@ operations! {
     UntagResource untag_resource UNTAG_RESOURCE true,
 }
 
-/// Returns a stand-in for the API that fails every call with `cause`, for when the records can't be opened.
+/// Returns a stand-in for the API that fails every call with `cause`. The daemon serves it if the API's
+/// records can't be opened.
 pub fn unavailable(cause: String) -> Arc<dyn Service> {
     Arc::new(UnavailableService::new(&API, OPERATIONS, cause))
 }

@@ -1,7 +1,8 @@
 //! The operations `DescribeBackups`, `ModifyBackupAttributes`, `DeleteBackup` and `RestoreBackup`.
 //!
-//! A backup of the API is a view of an archive in the data plane, combined with the tags in the API's
-//! records.
+//! An *archive* is a backup as the [`DataPlane`](super::DataPlane) stores it. The API's [`Backup`] is a view
+//! that combines an archive with the tags in the API's own records. An archive has an `origin` only if it's a
+//! copy that this API created.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use strongroom_model::BackupInfo;
 
 use super::ResourceManager;
 use super::data_plane::{from_unix_seconds, to_unix_seconds};
-use super::pages::{page, page_size, passes_filter};
+use super::pages::{SortOrder, page, page_size, passes_filter};
 use super::policy::SharedAction;
 use super::records::{Kind, Owner, tag_list};
 use super::stored::Resources;
@@ -24,8 +25,8 @@ const MAX_PAGE_SIZE: u32 = 50;
 pub(super) const DELETION_WINDOW: i64 = 7 * DAY;
 
 impl Resources {
-    /// Returns the owner of a backup. Returns `None` for an archive that the API doesn't show: a new
-    /// cluster's seed, or the backup of a cluster that wasn't created through the API.
+    /// Returns the owner of a backup, or `None` for an archive that the API hides. The API hides seeds (a new
+    /// cluster's private copy of its source backup), and the backups of clusters that it didn't create.
     pub(super) fn owner_of(&self, archive: &BackupInfo) -> Option<Owner> {
         match &archive.origin {
             Some(origin) if origin.seed_of.is_some() => None,
@@ -64,9 +65,10 @@ impl ResourceManager {
             }
 
             // The API's model doesn't specify a default order. Strongroom lists the newest backup first.
-            let is_ascending = input.sort_ascending == Some(true);
+            let order =
+                if input.sort_ascending == Some(true) { SortOrder::Ascending } else { SortOrder::Descending };
             let size = page_size(input.max_results, MAX_PAGE_SIZE);
-            Ok(page(backups, is_ascending, input.next_token.as_ref(), size))
+            Ok(page(backups, order, input.next_token.as_ref(), size))
         })
     }
 
@@ -156,6 +158,7 @@ impl ResourceManager {
         };
 
         match archive.delete_at {
+            // The confirmed time doesn't follow a sudden clock jump, so a wrong clock can't delete a backup.
             Some(delete_at) if self.clock.confirmed() >= from_unix_seconds(delete_at) => BackupState::Deleted,
             Some(_) => BackupState::PendingDeletion,
             None if !self.is_transition_over(self.transition_end(started), now) => {
@@ -166,8 +169,10 @@ impl ResourceManager {
     }
 
     /// Deletes an archive without the seven-day window, after the operation that created it has failed. If
-    /// the deletion fails too, a later sweep deletes the archive.
+    /// the deletion fails too, the failure is only logged. A later sweep can still delete a seed.
     pub(super) fn discard_archive(&self, id: &str, now: Timestamp) {
+        // `backup_state` compares the deletion time with the confirmed time, which can lag behind `now`. The
+        // earlier of the two makes the deletion take effect at once.
         if let Err(error) = self.plane.delete_archive(id, to_unix_seconds(now.min(self.clock.confirmed()))) {
             tracing::warn!("the unneeded image {id} can't be deleted, retrying: {error}");
         }
@@ -242,13 +247,15 @@ impl ResourceManager {
 
 /// Returns when a backup was created. A copy in another region has the creation time of its source.
 pub(super) fn creation_time(archive: &BackupInfo) -> Timestamp {
-    Timestamp::from_millis(from_unix_seconds(archive.created).millis().saturating_add(archive.millis.into()))
+    let whole_seconds = from_unix_seconds(archive.created);
+    Timestamp::from_millis(whole_seconds.millis().saturating_add(archive.millis.into()))
 }
 
-/// Returns whether a backup is exempt from the retention policy. A copy from `strongroom backup copy` is
-/// always exempt.
+/// Returns whether a backup is exempt from the retention policy. A copy that `strongroom backup copy`
+/// created, rather than this API, is always exempt.
 pub(super) fn never_expires(archive: &BackupInfo) -> bool {
-    archive.never_expires || (archive.source.is_some() && archive.origin.is_none())
+    let is_command_line_copy = archive.source.is_some() && archive.origin.is_none();
+    archive.never_expires || is_command_line_copy
 }
 
 /// Returns a backup's position in the list. The archive's sequence number orders backups with the same

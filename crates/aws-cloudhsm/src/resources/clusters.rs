@@ -5,7 +5,7 @@ use strongroom_model::BackupReason;
 
 use super::ResourceManager;
 use super::config::MAX_HSMS_PER_CLUSTER;
-use super::pages::{page, page_size, passes_filter};
+use super::pages::{SortOrder, page, page_size, passes_filter};
 use super::reconcile::is_recently_deleted;
 use super::records::{ClusterRecord, Owner};
 use super::stored::{Resources, save_cluster};
@@ -53,7 +53,7 @@ impl ResourceManager {
             let owner = Owner::from(caller);
             let mut clusters = Vec::new();
             for record in resources.clusters.values() {
-                if record.owner != owner || !is_selected(record, &input.filters, now) {
+                if record.owner != owner || !passes_filters(record, &input.filters, now) {
                     continue;
                 }
 
@@ -65,7 +65,7 @@ impl ResourceManager {
             }
 
             let size = page_size(input.max_results, MAX_PAGE_SIZE);
-            Ok(page(clusters, true, input.next_token.as_ref(), size))
+            Ok(page(clusters, SortOrder::Ascending, input.next_token.as_ref(), size))
         })
     }
 
@@ -75,8 +75,9 @@ impl ResourceManager {
         caller: &Caller,
         input: InitializeClusterInput,
     ) -> Result<InitializeClusterOutput, Exception> {
-        // The closure is retried if another machine commits first. By then the certificates are installed,
-        // and the retry would fail on the cluster's new state. The first output is kept here for that case.
+        // The closure is retried if another machine commits first. By then the certificates are installed, so
+        // a retry would be rejected because of the cluster's new state. This variable keeps the first
+        // attempt's output, which is returned instead.
         let mut installed: Option<InitializeClusterOutput> = None;
 
         let result = self.with_records(caller, |resources, now| {
@@ -96,7 +97,7 @@ impl ResourceManager {
             };
 
             // If saving fails, `next_transition` later finds the installed certificate and updates the
-            // record.
+            // record. `has_lost` means that another machine committed first, so the closure will be retried.
             let saved = save_cluster(resources, record);
             if resources.has_lost() {
                 installed = Some(output.clone());
@@ -106,8 +107,8 @@ impl ResourceManager {
         installed.map_or(result, Ok)
     }
 
-    /// Returns a cluster's record in the state `INITIALIZE_IN_PROGRESS`, after `certificate` has been
-    /// installed.
+    /// Returns `record` in the state `INITIALIZE_IN_PROGRESS`, without saving it. `certificate` must already
+    /// be installed in the cluster.
     pub(super) fn start_initialization(
         &self,
         record: ClusterRecord,
@@ -137,7 +138,7 @@ impl ResourceManager {
         })?;
         let id = input.cluster_id.as_str();
         if changes_type && self.plane.nodes(id).is_some() {
-            // `BackupReason` has no variant for a change of the HSM type.
+            // `BackupReason` has no variant for a change of the HSM type, so `NodeAdded` stands in for it.
             self.plane.back_up(id, BackupReason::NodeAdded)?;
         }
 
@@ -159,7 +160,8 @@ impl ResourceManager {
             let cluster = self.cluster_view(&record);
             save_cluster(resources, record)?;
 
-            // Make the next call sweep for expired backups, so that a new retention period applies at once.
+            // Force a sweep for expired backups in the next call, so that a new retention period applies at
+            // once.
             self.progress.lock().last_sweep = None;
             Ok(cluster)
         })
@@ -196,8 +198,9 @@ impl ResourceManager {
     }
 }
 
-/// Returns whether a cluster passes the filters on its ID and VPC, and may be listed despite being deleted.
-fn is_selected(record: &ClusterRecord, filters: &ClusterFilters, now: Timestamp) -> bool {
+/// Returns whether a cluster passes the ID and VPC filters. A deleted cluster must also be requested
+/// explicitly.
+fn passes_filters(record: &ClusterRecord, filters: &ClusterFilters, now: Timestamp) -> bool {
     let ClusterFilters { cluster_ids, vpc_ids, states } = filters;
 
     // A deleted cluster is listed only on request: by its state, or by its ID for a while after the deletion.
@@ -241,10 +244,10 @@ fn check_modification(
         ));
     }
 
-    // Before its activation, a cluster can change only its retention.
+    // A cluster must be active to be modified, except that its retention can change before the activation.
     let awaits_activation = matches!(record.state, ClusterState::Uninitialized | ClusterState::Initialized);
-    let only_sets_first_retention = awaits_activation && input.hsm_type.is_none();
-    if record.state != ClusterState::Active && !only_sets_first_retention {
+    let is_early_retention_change = awaits_activation && input.hsm_type.is_none();
+    if record.state != ClusterState::Active && !is_early_retention_change {
         return Err(wrong_state(&record, "be modified", "ACTIVE"));
     }
 

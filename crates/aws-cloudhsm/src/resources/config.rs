@@ -28,7 +28,8 @@ pub struct ResourceConfig {
     pub regions: Vec<Region>,
     /// Whether clusters of the type `hsm1.medium` can be created. AWS has discontinued that type.
     pub allow_hsm1: bool,
-    /// The quirks that are turned on or off in new clusters, relative to the defaults.
+    /// The quirks (optional imitations of CloudHSM's peculiarities) to turn on or off in new clusters,
+    /// relative to the defaults.
     pub quirks: Vec<QuirkSwitch>,
 }
 
@@ -64,6 +65,7 @@ impl Default for ResourceConfig {
 impl ResourceConfig {
     /// Checks that CloudHSM exists in a region, and that the configuration makes the region available.
     pub(super) fn check_region(&self, region: &Region) -> Result<(), Exception> {
+        // The API's pattern for regions matches only the regions that can have CloudHSM.
         if let Some(violation) = REGION.violation(region.as_str()) {
             return Err(errors::invalid(format!("there is no CloudHSM in {region}: it {violation}")));
         }

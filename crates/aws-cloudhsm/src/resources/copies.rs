@@ -12,7 +12,7 @@ use super::tags::initial_tags;
 use crate::errors;
 use crate::shapes::*;
 
-/// A checked request for a copy.
+/// A validated `CopyBackupToRegion` request: the backup to copy, and the owner and tags of the copy.
 struct CopyPlan {
     source: BackupInfo,
     origin: BackupOrigin,
@@ -37,6 +37,7 @@ impl ResourceManager {
                 save(resources, vec![Entry::Backup(copy.id.clone(), metadata)])
             });
             if let Err(error) = saved {
+                // The call fails, so it must not leave a copy without its tags behind.
                 self.discard_archive(&copy.id, self.clock.now());
                 return Err(error);
             }

@@ -1,7 +1,7 @@
 //! The operation `CreateCluster`.
 //!
-//! A cluster that is created from a backup gets a private copy of that backup, called its seed. The cluster's
-//! first HSM is restored from the seed, even if the source has been deleted by then.
+//! A cluster that is created from a backup gets a private copy of that backup, called its *seed*. The
+//! cluster's first HSM is restored from the seed, even if the source has been deleted by then.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use super::{ResourceManager, network};
 use crate::errors;
 use crate::shapes::*;
 
-/// A checked request: the new cluster's record, and the backup to create the cluster from.
+/// A validated request: the new cluster's record, and the backup to create the cluster from.
 struct ClusterPlan {
     record: ClusterRecord,
     source: Option<BackupInfo>,
@@ -44,7 +44,8 @@ impl ResourceManager {
         let id: ClusterId = random_id("cluster")?;
         let plan = self.with_records(caller, |resources, now| {
             let plan = self.plan_cluster(resources, now, caller, &input, &id)?;
-            // Until the cluster's record is saved, only this entry keeps the sweep from deleting the seed.
+            // The periodic sweep deletes seeds whose cluster has no record. This entry protects the seed
+            // until the record is saved.
             self.progress.lock().seeding.insert(id.as_str().to_owned());
             Ok(plan)
         })?;
@@ -57,6 +58,8 @@ impl ResourceManager {
         self.progress.lock().seeding.remove(id.as_str());
 
         if created.is_ok() {
+            // The API applies the new cluster's retention policy, so the data plane must not expire its
+            // backups.
             self.plane.manage_retention(&[id.as_str().to_owned()]);
         } else if let Ok(Some(seed)) = seed {
             self.discard_archive(&seed.archive.id, self.clock.now());
@@ -151,8 +154,8 @@ impl ResourceManager {
         Ok(())
     }
 
-    /// Returns the names of a new cluster's quirks. A cluster from a backup inherits the backup's quirks, and
-    /// an empty cluster gets the configured quirks.
+    /// Returns the names of a new cluster's quirks (optional imitations of CloudHSM's peculiarities). A
+    /// cluster from a backup inherits the backup's quirks, and an empty cluster gets the configured quirks.
     fn initial_quirks(&self, kind: Kind, source: Option<&BackupInfo>) -> Vec<String> {
         let defaults = kind.options();
         let quirks = match source.and_then(|archive| archive.cloudhsm_options) {
@@ -162,7 +165,8 @@ impl ResourceManager {
         quirks.words().into_iter().map(str::to_owned).collect()
     }
 
-    /// Finds the backup that `SourceBackupId` names, which the caller must own or another account must share.
+    /// Finds the backup that `SourceBackupId` refers to. The backup must be the caller's own, or be shared
+    /// with the caller.
     fn source_backup(
         &self,
         resources: &Resources,
@@ -170,23 +174,24 @@ impl ResourceManager {
         caller: &Caller,
         reference: &BackupRef,
     ) -> Result<(BackupInfo, BackupId), Exception> {
-        let (location, id) = reference.parts();
-        let id = id.parse::<BackupId>().map_err(|error| errors::invalid(error.to_string()))?;
-        if let Some((region, _)) = location
-            && region != caller.region.as_str()
+        let id = reference.id().parse::<BackupId>().map_err(|error| errors::invalid(error.to_string()))?;
+        let arn = reference.arn();
+        if let Some(arn) = &arn
+            && arn.region != caller.region.as_str()
         {
             return Err(errors::invalid(format!(
                 "{reference} isn't in the region of the new cluster: call CopyBackupToRegion first, and use the copy"
             )));
         }
 
-        let archive = match location {
-            Some((_, account)) if account != caller.account.as_str() => {
+        let archive = match arn {
+            Some(arn) if arn.account != caller.account.as_str() => {
                 self.shared_backup(resources, now, caller, reference, &id)?
             }
             _ => self.own_ready_backup(resources, now, caller, &id, "be the source of a cluster")?,
         };
 
+        // Activation creates a cluster's first user, so a backup without users predates the activation.
         if archive.users == 0 {
             return Err(errors::invalid(format!(
                 "the cluster of the backup {id} was never activated: use a later backup"
@@ -236,8 +241,8 @@ impl ResourceManager {
     }
 }
 
-/// Returns the kind of a cluster without a source backup. The type `hsm2m.medium` has two modes, and AWS
-/// requires the caller to choose one (Terraform's AWS provider, "aws_cloudhsm_v2_cluster":
+/// Returns the HSM type and mode of a cluster without a source backup. The type `hsm2m.medium` has two modes,
+/// and AWS requires the caller to choose one (Terraform's AWS provider, "aws_cloudhsm_v2_cluster":
 /// <https://github.com/hashicorp/terraform-provider-aws>, website/docs/r/cloudhsm_v2_cluster.html.markdown).
 fn kind_of_empty_cluster(hsm: HsmType, mode: Option<ClusterMode>) -> Result<Kind, Exception> {
     match mode {
@@ -249,8 +254,8 @@ fn kind_of_empty_cluster(hsm: HsmType, mode: Option<ClusterMode>) -> Result<Kind
     }
 }
 
-/// Returns the kind of a cluster that is created from a backup. The mode can't change, and the HSM type can
-/// only be upgraded.
+/// Returns the HSM type and mode of a cluster that is created from a backup. The mode can't differ from the
+/// backup's, and the HSM type can only be upgraded.
 fn kind_from_backup(source: &BackupInfo, hsm: HsmType, mode: Option<ClusterMode>) -> Result<Kind, Exception> {
     let backup = &source.id;
     let Some(original) = source.cloudhsm_options.map(Kind::from) else {

@@ -2,7 +2,9 @@
 //!
 //! [`ResourceManager`](super::ResourceManager) decides what happens and when, and a data plane only executes
 //! those decisions. Each call is atomic. After a crash, the resource manager retries unfinished work, and
-//! first calls [`DataPlane::nodes`] to learn which part is already done.
+//! first calls [`DataPlane::nodes`] to learn which steps are already done.
+//!
+//! A *node* is the emulated device behind one of the API's HSMs, and an *archive* is the file of a backup.
 
 use std::fmt;
 use std::net::Ipv4Addr;
@@ -14,7 +16,7 @@ use strongroom_model::{BackupInfo, BackupOrigin, BackupReason, CloudHsmOptions, 
 use crate::errors;
 use crate::shapes::{Certificates, Timestamp};
 
-/// The clusters behind the API, and the archives of their backups. Clusters are named by their API IDs.
+/// The clusters behind the API, and their backups. A cluster's name is its ID in the API.
 ///
 /// A method may be slow if it creates, restores, closes or backs up a cluster, adds or removes a node, or
 /// reads or copies an archive. All other methods must return at once, even while another thread is creating
@@ -31,8 +33,8 @@ pub trait DataPlane: Send + Sync {
         false
     }
 
-    /// Returns whether an archive is the newest backup of some part of the installation, and so must not
-    /// expire.
+    /// Returns whether an archive must not expire because it's the newest backup of something that can be
+    /// restored separately: a cluster, the records of an AWS API, or the configuration files.
     fn is_needed(&self, _archive: &str) -> bool {
         false
     }
@@ -113,10 +115,11 @@ pub trait DataPlane: Send + Sync {
     /// Returns [`DataPlaneError::Rejected`] if the certificates are invalid. The cluster is then unchanged.
     fn initialize(&self, cluster: &str, signed: &str, anchor: &str) -> Result<(), DataPlaneError>;
 
-    /// Returns whether a cluster has its first officer.
+    /// Returns whether a cluster is activated, which means that it has its first officer (administrator).
     fn is_activated(&self, cluster: &str) -> bool;
 
-    /// Changes the HSM type and the mode of a cluster. The cluster keeps its quirks.
+    /// Changes the HSM type and the mode of a cluster. The quirks in `options` are ignored, and the cluster
+    /// keeps its own.
     ///
     /// # Errors
     ///
@@ -204,12 +207,12 @@ impl fmt::Display for DataPlaneError {
     }
 }
 
-/// Converts a timestamp of the API to whole seconds since 1970, which is how the data plane represents times.
+/// Converts a timestamp to whole seconds since 1970, which is how the data plane represents times.
 pub(super) fn to_unix_seconds(time: Timestamp) -> u64 {
     u64::try_from(time.whole_seconds()).unwrap_or(0)
 }
 
-/// Converts a time of the data plane, in seconds since 1970, to a timestamp of the API.
+/// Converts seconds since 1970, as the data plane reports them, to a timestamp.
 pub(super) fn from_unix_seconds(seconds: u64) -> Timestamp {
     Timestamp::from_seconds(i64::try_from(seconds).unwrap_or(i64::MAX))
 }

@@ -1,4 +1,7 @@
 //! The periodic sweep, which deletes expired backups and removes the records that are no longer needed.
+//!
+//! The sweep also deletes obsolete *seeds*. A seed is a private copy of the backup from which a cluster was
+//! created.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,21 +17,21 @@ use super::stored::{Attempt, Entry, Resources, save};
 use crate::shapes::{ClusterState, Timestamp};
 
 /// How long another machine may take between copying a seed and saving the new cluster's record, in seconds.
-const SEEDING_TIMEOUT: i64 = 3600;
+const SEEDING_TIMEOUT_SECONDS: i64 = 3600;
 
 impl ResourceManager {
-    /// Removes obsolete records, and schedules the deletion of expired backups. With several machines, only
-    /// the leader sweeps.
+    /// Removes obsolete records, and schedules the deletion of expired backups. If several machines share the
+    /// records, only their leader sweeps.
     pub(super) fn sweep(&self, resources: &mut Attempt<'_>, now: Timestamp) {
-        // Nothing that the sweep deletes can be recovered, so it doesn't run while a clock jump is
-        // unconfirmed.
+        // What the sweep deletes can't be recovered, so the sweep waits while the clock may be wrong after a
+        // jump ahead.
         if !self.records.leads() || self.clock.is_in_doubt() {
             return;
         }
 
-        // `save` logs its own error, and the next sweep tries again.
         let archives = self.plane.archives();
         let removals = obsolete_records(resources, &archives, now);
+        // A failure is ignored, because `save` logs it and the next sweep tries again.
         let _ = save(resources, removals);
 
         for (archive, delete_at) in self.expired_archives(resources, &archives, now) {
@@ -61,6 +64,8 @@ impl ResourceManager {
 
         let mut expired = Vec::new();
         for archive in archives.iter().map(Arc::as_ref).filter(|archive| archive.delete_at.is_none()) {
+            // An archive with an origin is a copy. Retention doesn't apply to copies, but an obsolete seed is
+            // deleted at once.
             if let Some(origin) = &archive.origin {
                 if self.is_obsolete_seed(resources, archives, archive, origin, now) {
                     expired.push((archive, now));
@@ -84,11 +89,13 @@ impl ResourceManager {
             return false;
         }
 
-        !(archive.parts.is_installation && self.plane.is_needed(&archive.id))
+        // A backup of all the daemon's data can also be the newest backup of something other than its
+        // cluster.
+        let is_still_needed = archive.parts.is_installation && self.plane.is_needed(&archive.id);
+        !is_still_needed
     }
 
-    /// Returns whether a copy is a seed, which is a new cluster's private copy of its source backup, and
-    /// whether that cluster no longer needs the seed.
+    /// Returns whether a copy is a seed that its cluster no longer needs.
     fn is_obsolete_seed(
         &self,
         resources: &Resources,
@@ -105,18 +112,22 @@ impl ResourceManager {
             return record.state == ClusterState::Deleted;
         }
 
-        // The cluster has no record. Another machine may still be creating it, which `seeding` wouldn't show.
-        let seeding_deadline = from_unix_seconds(origin.copied).plus_seconds(SEEDING_TIMEOUT);
-        if self.own_machine().is_some() && now < seeding_deadline {
+        // The cluster has no record. Another machine may still be creating it, which this machine's `seeding`
+        // wouldn't show, so keep the seed until the timeout.
+        let seeding_deadline = from_unix_seconds(origin.copied).plus_seconds(SEEDING_TIMEOUT_SECONDS);
+        let has_shared_records = self.own_machine().is_some();
+        if has_shared_records && now < seeding_deadline {
             return false;
         }
 
-        // A restore may have lost the record, so the seed is deleted only if its source still exists.
+        // The record may have been lost by restoring older records, and the seed may be the only copy of the
+        // cluster's data. Delete the seed only if its source backup still exists.
         archives.iter().any(|archive| Some(&archive.id) == copy.source.as_ref() && is_usable(archive))
     }
 }
 
-/// Returns removals for the records of long-deleted clusters without backups, and of backups that are gone.
+/// Returns the removals of two kinds of records: those of long-deleted clusters that have no backups, and
+/// those of backups whose archive is gone.
 fn obsolete_records(resources: &Resources, archives: &[Arc<BackupInfo>], now: Timestamp) -> Vec<Entry> {
     let mut removals = Vec::new();
     for record in resources.clusters.values() {

@@ -1,5 +1,5 @@
 //! The operations `CreateHsm` and `DeleteHsm`. Both only record the requested change. [`super::work`] then
-//! creates or removes the node in the background.
+//! creates or removes the HSM's *node*, the emulated device, in the background.
 
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
@@ -37,8 +37,9 @@ impl ResourceManager {
             let hsm = select_hsm(&record, &input)?.clone();
             check_can_delete(&record, &hsm, working_on.as_deref())?;
 
-            // A crash can leave a node that the HSM's record doesn't name, and that node must be removed too.
-            // While background work is running, however, an unclaimed node may be meant for another HSM.
+            // After a crash, the HSM can have a node that is missing from its record. Claim that node, so
+            // that it's removed too. Don't claim one while background work is running, because that work may
+            // just have created the node for another HSM.
             let node = match hsm.node {
                 None if working_on.is_none() => self.unclaimed_node(&record).map(|placed| placed.node),
                 node => node,
@@ -55,15 +56,15 @@ impl ResourceManager {
         })
     }
 
-    /// Updates the record of a cluster that has just been activated. A caller can then add an HSM right after
-    /// the activation, without waiting for the background thread to notice it.
+    /// Updates the record of a cluster that has just been activated (given its first officer). A caller can
+    /// then add an HSM at once, without waiting for the background thread to notice the activation.
     fn record_activation(&self, caller: &Caller, id: &ClusterId) -> Result<(), Exception> {
         if !self.has_unrecorded_activation(caller, id)? {
             return Ok(());
         }
         self.reconcile();
 
-        // With several machines, only the leader creates the first backup and records the activation.
+        // If several machines share the records, only their leader records the activation, so wait for it.
         let deadline = Instant::now() + ACTIVATION_TIMEOUT;
         while self.records.shared().is_some()
             && self.has_unrecorded_activation(caller, id)?
@@ -93,8 +94,8 @@ impl ResourceManager {
             input.ip_address.as_ref().map(|address| unused_address(resources, address)).transpose()?;
         self.check_quotas(resources, &record)?;
 
-        // A cluster without nodes is restored from a backup. The caller can correct a missing backup, so
-        // report that problem here rather than later in the HSM's `StateMessage`.
+        // An initialized cluster without nodes will be restored from a backup, so check that it has one. The
+        // caller can correct a missing backup, and should learn of it now rather than from `StateMessage`.
         let has_nodes = self.plane.nodes(record.id.as_str()).is_some();
         if record.state != ClusterState::Uninitialized && !has_nodes {
             self.newest_archive(&record)?;
@@ -115,6 +116,8 @@ impl ResourceManager {
         };
 
         let mut view = hsm_view(&record, &hsm, None);
+        // With this quirk, the response omits the network interface as AWS's does, unless the caller chose
+        // the address.
         if record.has_quirk(Quirk::LateHsmAddress) && requested.is_none() {
             view = Hsm { eni_id: None, eni_ip: None, ..view };
         }
@@ -141,14 +144,14 @@ impl ResourceManager {
         Ok(())
     }
 
-    /// Chooses the machine and the address for a new HSM. The address is `None` if the HSM goes to another
-    /// machine, because that machine chooses the address itself.
+    /// Chooses the machine and the address for a new HSM. The machine is `None` unless several machines share
+    /// the records. The address is `None` for another machine, which chooses the address itself.
     fn place_hsm(
         &self,
         cluster: &ClusterRecord,
         requested: Option<Ipv4Addr>,
     ) -> Result<(Option<String>, Option<Ipv4Addr>), Exception> {
-        // A requested address is taken to be an address of this machine.
+        // A requested address is assumed to belong to this machine, so the HSM must run here.
         let this_machine = self.own_machine();
         let machine = if requested.is_some() { this_machine.clone() } else { self.choose_machine(cluster) };
         if machine != this_machine {

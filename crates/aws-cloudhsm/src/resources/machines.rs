@@ -1,4 +1,5 @@
-//! Decides which machine runs the node of an HSM, when several machines share the API's records.
+//! Decides which machine runs the node behind an HSM, when several machines share the API's records through
+//! etcd. One of those machines is the *leader*, which runs the tasks that only one machine should run.
 
 use std::collections::BTreeMap;
 
@@ -22,18 +23,21 @@ impl ResourceManager {
             return true;
         }
 
-        shared.leads()
-            && !shared
-                .others()
-                .iter()
-                .any(|peer| peer.is_reachable && hsm.machine == Some(peer.id.to_string()))
+        if !shared.leads() {
+            return false;
+        }
+        let is_assigned_machine_reachable =
+            shared.others().iter().any(|peer| peer.is_reachable && hsm.machine == Some(peer.id.to_string()));
+        !is_assigned_machine_reachable
     }
 
-    /// Assigns to this machine the HSMs that it created before the records were shared.
+    /// Assigns the HSMs that have no machine to this machine. Such HSMs were created before the records were
+    /// shared.
     pub(super) fn adopt_hsms(&self) -> Result<(), RecordsError> {
         let Some(this_machine) = self.own_machine() else { return Ok(()) };
 
-        // This change is part of the daemon's start, which must not wait until other machines have seen it.
+        // The daemon is starting, and must not wait until other machines have seen this change. Unlike
+        // `change`, `change_unsynced` doesn't wait.
         let saved = self.records.change_unsynced(|resources| {
             let mut adopted = Vec::new();
             for record in resources.clusters.values() {

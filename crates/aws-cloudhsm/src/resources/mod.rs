@@ -1,9 +1,9 @@
 //! The clusters, HSMs and backups of all accounts and regions, as the CloudHSM API presents them.
 //!
 //! [`ResourceManager`] implements the API's operations. Most operations only change records in a store, with
-//! one commit, and return. A background thread ([`HostedService::run`]) then creates and removes nodes
-//! through a [`DataPlane`]. A transitional state such as `CREATE_IN_PROGRESS` is stored with its end time, so
-//! the state also ends after a restart.
+//! one commit, and return. A background thread ([`HostedService::run`]) then creates and removes the HSMs'
+//! *nodes*, the emulated devices, through a [`DataPlane`]. A transitional state such as `CREATE_IN_PROGRESS`
+//! is stored with its end time, so the state also ends after a restart.
 
 mod backups;
 mod clusters;
@@ -62,10 +62,10 @@ pub struct ResourceManager {
     plane: Arc<dyn DataPlane>,
     clock: Arc<dyn Clock>,
     records: Records<Resources>,
-    /// This lock is taken after the lock in `records`, and is never held during a commit.
+    /// If both locks are needed, take the one in `records` first. Never hold this lock during a commit.
     progress: Mutex<Progress>,
-    /// Held during background work, so that two threads can't create the same node. This lock is taken before
-    /// the lock in `records`.
+    /// Held during background work, so that two threads can't create the same node. Take this lock before the
+    /// one in `records`.
     reconciling: Mutex<()>,
     worker: Worker,
     pub(crate) calls: CallCounts,
@@ -81,7 +81,8 @@ struct Progress {
     last_sweep: Option<Timestamp>,
     /// The IDs of the new clusters for which a source backup is being copied.
     seeding: BTreeSet<String>,
-    /// The IDs of the archives that no longer need to inherit their cluster's tags.
+    /// The IDs of the backups that `tag_new_backups` has already seen, or that existed at startup. Only other
+    /// backups inherit their cluster's tags.
     known_archives: BTreeSet<String>,
 }
 
@@ -128,6 +129,8 @@ impl ResourceManager {
                 Ok(())
             });
             if recorded.is_err() {
+                // The result wasn't recorded, so the same work would be picked again at once. Delay the
+                // retry.
                 let mut progress = self.progress.lock();
                 progress.working_on = None;
                 progress.retries.postpone(work.id(), self.clock.now());
@@ -180,8 +183,8 @@ impl ResourceManager {
             let now = self.clock.now();
             self.advance(resources, now);
 
-            // `update` can change the data plane, so it must not act on stale records. No API caller sees
-            // this error, because the attempt is retried.
+            // Stop if another machine has committed first, because `update` can change the data plane and
+            // must not act on stale records. No API caller sees this error, because the attempt is retried.
             if resources.has_lost() {
                 return Err(errors::internal("another machine changed it first"));
             }
@@ -206,7 +209,8 @@ impl ResourceManager {
             return cluster.hsms.iter().any(|hsm| hsm.node.is_some());
         }
 
-        // While an HSM is being created or deleted, the data plane can be ahead of the HSM's record.
+        // While an HSM is being created or deleted, its record can be outdated, so query the data plane. An
+        // unavailable cluster has nodes too, although `nodes` can't list them.
         let id = cluster.id.as_str();
         self.plane.nodes(id).is_some() || self.plane.is_unavailable(id)
     }

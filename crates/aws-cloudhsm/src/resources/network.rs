@@ -23,6 +23,7 @@ pub(super) fn assign_zones(
     owner: &Owner,
     subnets: &[SubnetId],
 ) -> Result<BTreeMap<AvailabilityZone, SubnetId>, Exception> {
+    // Place the subnets that already have a zone first, so that no new subnet takes their zone.
     let mut zones = BTreeMap::new();
     for subnet in subnets {
         let Some(zone) = existing_zone(resources, owner, subnet) else { continue };

@@ -4,13 +4,21 @@ use strongroom_aws::paging::take_page;
 
 use crate::shapes::{Page, Position};
 
+/// The direction in which a list is sorted by [`Position`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SortOrder {
+    Ascending,
+    Descending,
+}
+
 /// Sorts items by their positions, and returns up to `size` of the items that follow the position `after`.
 pub(super) fn page<T>(
     mut items: Vec<(Position, T)>,
-    is_ascending: bool,
+    order: SortOrder,
     after: Option<&Position>,
     size: usize,
 ) -> Page<T> {
+    let is_ascending = order == SortOrder::Ascending;
     items.sort_by(|(a, _), (b, _)| if is_ascending { a.cmp(b) } else { b.cmp(a) });
     if let Some(after) = after {
         items.retain(|(position, _)| if is_ascending { position > after } else { position < after });

@@ -1,7 +1,7 @@
 //! The resource policy that shares a backup with other accounts.
 //!
 //! [`strongroom_aws::policy`] parses principals and evaluates statements. This module adds CloudHSM's
-//! restrictions: a policy can only allow CloudHSM actions to whole accounts.
+//! restrictions: a policy can only grant CloudHSM actions, and only to whole accounts.
 
 mod schema;
 #[cfg(test)]
@@ -17,7 +17,7 @@ use crate::errors;
 #[derive(Debug)]
 pub(super) struct Policy(iam::Policy);
 
-/// An action on a backup that a policy can allow to other accounts.
+/// An action on a backup that a policy can grant to other accounts.
 pub(super) enum SharedAction {
     /// Listing the backup.
     Describe,
@@ -26,8 +26,8 @@ pub(super) enum SharedAction {
 }
 
 impl SharedAction {
-    /// Returns the IAM actions of which a policy must allow at least one. AWS's user guide and its API use
-    /// different names for creating a cluster from a backup.
+    /// Returns the IAM actions that grant this action. A policy must allow at least one of them. `Restore`
+    /// has two, because AWS's user guide and its API use different names for it.
     fn names(&self) -> &'static [&'static str] {
         match self {
             Self::Describe => &["cloudhsm:DescribeBackups"],
@@ -75,11 +75,13 @@ impl Policy {
     /// Returns whether the policy allows the caller's account to perform an action on the backup with this
     /// ARN.
     pub(super) fn allows(&self, caller: &Caller, action: &SharedAction, arn: &str) -> bool {
-        // Backups are shared with whole accounts. A caller without an identity matches a statement for any
-        // user or role of its account.
-        let account = Caller::new(caller.account.clone(), caller.region.clone(), "");
+        // Backups are shared with whole accounts, so evaluate the policy for the account without the caller's
+        // identity. A statement for any user or role of that account then matches.
+        let no_request_id = "";
+        let account = Caller::new(caller.account.clone(), caller.region.clone(), no_request_id);
 
         action.names().iter().any(|action| {
+            // The policy has no conditions, so the context can be empty.
             let request = AccessRequest { caller: &account, action, resource: arn, context: &|_| None };
             self.0.decide(&request) == Decision::Allowed
         })
@@ -95,7 +97,7 @@ fn check_effect(effect: &str) -> Result<(), Exception> {
     Ok(())
 }
 
-/// Parses a `Principal` element, which must be `"*"` or list at least one principal under the key `AWS` only.
+/// Parses a `Principal` element, which must be `"*"`, or a non-empty list under `AWS` with no other keys.
 fn account_principals(element: &Value, region: &Region) -> Result<Vec<Principal>, Exception> {
     let has_other_kinds = element.as_object().is_some_and(|kinds| kinds.keys().any(|kind| kind != "AWS"));
 

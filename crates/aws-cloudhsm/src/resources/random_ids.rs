@@ -35,6 +35,7 @@ fn generate<T: TryFrom<String, Error: fmt::Display>>(
     alphabet: &[u8],
     len: usize,
 ) -> Result<T, Exception> {
+    // The buffer is sized for the longer of the two kinds of IDs.
     let mut random = [0; HEX_ID_LEN];
     SysRng.try_fill_bytes(&mut random).map_err(|error| {
         errors::internal(format!("the operating system returned no random numbers: {error}"))

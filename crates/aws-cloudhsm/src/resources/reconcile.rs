@@ -1,5 +1,5 @@
-//! The state transitions of clusters and HSMs that happen without an API call: transitional states end after
-//! their delay, and a cluster can be initialized from the command line.
+//! The state transitions of clusters and HSMs that happen without an API call. A transitional state such as
+//! `CREATE_IN_PROGRESS` ends after its delay, and a cluster can be initialized from the command line.
 
 use strongroom_aws::{DAY, lasts};
 
@@ -9,11 +9,11 @@ use super::stored::{Attempt, save_cluster};
 use crate::shapes::{ClusterState, HsmState, Timestamp};
 
 /// The time between two sweeps for expired backups, in seconds.
-const SWEEP_INTERVAL: i64 = 60;
+const SWEEP_INTERVAL_SECONDS: i64 = 60;
 /// How long a deleted cluster can still be listed by its ID, in seconds.
-const DELETED_LISTING_WINDOW: i64 = DAY;
+const DELETED_LISTING_SECONDS: i64 = DAY;
 /// How long a cluster can return to its previous HSM type, in seconds. AWS allows 24 hours.
-const ROLLBACK_WINDOW: i64 = DAY;
+const ROLLBACK_WINDOW_SECONDS: i64 = DAY;
 
 impl ResourceManager {
     /// Brings the records up to date. This method runs before every API call and must be fast, so slow work
@@ -34,7 +34,10 @@ impl ResourceManager {
         }
 
         let last_sweep = self.progress.lock().last_sweep;
-        if last_sweep.is_none_or(|last| !lasts(SWEEP_INTERVAL, last.plus_seconds(SWEEP_INTERVAL), now)) {
+        let is_sweep_due = last_sweep.is_none_or(|last| {
+            !lasts(SWEEP_INTERVAL_SECONDS, last.plus_seconds(SWEEP_INTERVAL_SECONDS), now)
+        });
+        if is_sweep_due {
             self.progress.lock().last_sweep = Some(now);
             self.sweep(resources, now);
         }
@@ -44,30 +47,33 @@ impl ResourceManager {
     fn next_transition(&self, record: &ClusterRecord, now: Timestamp) -> Option<ClusterRecord> {
         let mut next = record.clone();
         self.advance_hsms(&mut next.hsms, now);
+        // Drop an expired rollback option. The confirmed time is used so that a wrong clock can't expire it.
         next.rollback = next.rollback.filter(|(_, expires)| self.clock.confirmed() < *expires);
         if next != *record {
             return Some(next);
         }
 
         if record.state == ClusterState::Uninitialized {
-            // A certificate can be installed without a change of the record: by
-            // `strongroom cluster initialize`, or by an `InitializeCluster` call that a crash interrupted.
+            // Start the initialization if the cluster has a certificate that its record doesn't show. That
+            // happens after `strongroom cluster initialize`, or if a crash interrupted `InitializeCluster`.
             let certificate = self.plane.certificates(record.id.as_str()).ok()?.cluster_certificate?;
             return Some(self.start_initialization(next, certificate, now));
         }
 
         let end = record.until.filter(|until| self.is_transition_over(*until, now))?;
+        // `end` can be in the future if the transition started while the clock was wrongly ahead.
         self.finish_transition(next, end.min(now))
     }
 
-    /// Activates the HSMs that have been created, and removes the HSMs that have been deleted, once the work
-    /// on their node is done and their transition delay has passed.
+    /// Activates the HSMs whose node has been created, and removes the HSMs whose node has been removed. Both
+    /// changes wait for the HSM's transition delay.
     fn advance_hsms(&self, hsms: &mut Vec<HsmRecord>, now: Timestamp) {
         let is_delay_over =
             |hsm: &HsmRecord| hsm.until.is_none_or(|until| self.is_transition_over(until, now));
 
         hsms.retain(|hsm| {
-            !(hsm.state == HsmState::DeleteInProgress && hsm.node.is_none() && is_delay_over(hsm))
+            let is_gone = hsm.state == HsmState::DeleteInProgress && hsm.node.is_none() && is_delay_over(hsm);
+            !is_gone
         });
         for hsm in hsms {
             if hsm.state == HsmState::CreateInProgress && hsm.node.is_some() && is_delay_over(hsm) {
@@ -79,8 +85,8 @@ impl ResourceManager {
 
     /// Moves a cluster out of a transitional state that ended at `end`. Returns `None` for any other state.
     fn finish_transition(&self, record: ClusterRecord, end: Timestamp) -> Option<ClusterRecord> {
-        // A cluster from a backup already has its certificate and its officers, so it becomes active by
-        // itself.
+        // A cluster from a backup already has its certificate and its users, so it becomes active without
+        // `InitializeCluster` or an activation.
         let is_from_backup = record.source_backup.is_some();
 
         let (state, until) = match record.state {
@@ -91,7 +97,7 @@ impl ResourceManager {
             ClusterState::InitializeInProgress if is_from_backup => (ClusterState::Active, None),
             ClusterState::InitializeInProgress => (ClusterState::Initialized, None),
             ClusterState::DeleteInProgress => {
-                (ClusterState::Deleted, Some(end.plus_seconds(DELETED_LISTING_WINDOW)))
+                (ClusterState::Deleted, Some(end.plus_seconds(DELETED_LISTING_SECONDS)))
             }
             ClusterState::ModifyInProgress | ClusterState::RollbackInProgress => {
                 return self.finish_type_change(record, end);
@@ -116,7 +122,7 @@ impl ResourceManager {
 
         // A rollback can't itself be rolled back.
         let rollback = if record.state == ClusterState::ModifyInProgress {
-            Some((record.kind.hsm, end.plus_seconds(ROLLBACK_WINDOW)))
+            Some((record.kind.hsm, end.plus_seconds(ROLLBACK_WINDOW_SECONDS)))
         } else {
             None
         };
@@ -126,5 +132,5 @@ impl ResourceManager {
 
 /// Returns whether a deleted cluster can still be listed by its ID.
 pub(super) fn is_recently_deleted(record: &ClusterRecord, now: Timestamp) -> bool {
-    record.until.is_some_and(|until| lasts(DELETED_LISTING_WINDOW, until, now))
+    record.until.is_some_and(|until| lasts(DELETED_LISTING_SECONDS, until, now))
 }

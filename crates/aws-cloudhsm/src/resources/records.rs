@@ -46,8 +46,8 @@ pub(super) struct ClusterRecord {
     pub(super) security_group: String,
     pub(super) source_backup: Option<BackupId>,
     pub(super) state: ClusterState,
-    /// When the current state ends, if the state is transitional. For a deleted cluster, when it stops being
-    /// listed.
+    /// When the current state ends, if the state is transitional. For a deleted cluster, when it can no
+    /// longer be listed by its ID.
     pub(super) until: Option<Timestamp>,
     pub(super) hsms: Vec<HsmRecord>,
     pub(super) tags: Tags,
@@ -58,8 +58,8 @@ pub(super) struct ClusterRecord {
     pub(super) target: Option<HsmType>,
     /// The HSM type to which the cluster can roll back, and the deadline for that rollback.
     pub(super) rollback: Option<(HsmType, Timestamp)>,
-    /// The names of the quirks that were on when the cluster was created. Older records don't have this
-    /// field.
+    /// The names of the quirks (optional imitations of CloudHSM's peculiarities) that were on when the
+    /// cluster was created. Older records don't have this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) quirks: Option<Vec<String>>,
 }
@@ -70,11 +70,12 @@ pub(super) struct HsmRecord {
     pub(super) id: HsmId,
     pub(super) zone: AvailabilityZone,
     pub(super) subnet: SubnetId,
+    /// The ID of the HSM's elastic network interface.
     pub(super) eni: EniId,
     /// The node's address. Until the node exists, this is the address that was reserved for it.
     pub(super) address: Option<Ipv4Addr>,
-    /// The node that implements the HSM. `None` means that the node is yet to be created in
-    /// `CREATE_IN_PROGRESS`, and that the node has been removed in `DELETE_IN_PROGRESS`.
+    /// The node (the emulated device) that implements the HSM. In `CREATE_IN_PROGRESS`, `None` means that the
+    /// node is yet to be created. In `DELETE_IN_PROGRESS`, it means that the node has been removed.
     pub(super) node: Option<NodeId>,
     pub(super) state: HsmState,
     /// The earliest time at which the current state ends, if the state is transitional.
@@ -86,7 +87,7 @@ pub(super) struct HsmRecord {
     pub(super) machine: Option<String>,
 }
 
-/// What the API stores for a backup, in addition to the archive's entry in the data plane's catalog.
+/// What the API stores for a backup. Everything else about the backup comes from the data plane.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct BackupMetadata {
     pub(super) tags: Tags,

@@ -1,5 +1,5 @@
-//! Makes the HSM records match the existing nodes, after a restore has left the records and the clusters at
-//! different points in time.
+//! Makes the HSM records match the nodes (the emulated devices) that exist. The two can disagree after a
+//! restore from backups, which may leave the records and the clusters at different points in time.
 
 use strongroom_aws::Exception;
 
@@ -13,8 +13,8 @@ use crate::shapes::{AvailabilityZone, HsmState, SubnetId};
 impl ResourceManager {
     /// Removes the HSMs whose nodes don't exist, and adds an HSM for each node that has none.
     ///
-    /// A cluster that is missing from the data plane keeps its HSMs, unless the cluster is listed in
-    /// `closed`.
+    /// `closed` lists the clusters that have lost their last HSM since the records were backed up. Any other
+    /// cluster that is missing from the data plane keeps its HSMs.
     pub(super) fn sync_hsms_with_nodes(&self, closed: &[String]) -> Result<(), Exception> {
         let _reconciling = self.reconciling.lock();
 
@@ -49,6 +49,8 @@ impl ResourceManager {
         record.hsms.retain(|hsm| hsm.node.is_none_or(|node| nodes.iter().any(|placed| placed.node == node)));
 
         for placed in nodes {
+            // The data plane doesn't report which other machine runs a remote node, so an existing HSM keeps
+            // its recorded machine in that case.
             let machine = if placed.is_local { self.own_machine() } else { None };
             if let Some(hsm) = record.hsms.iter_mut().find(|hsm| hsm.node == Some(placed.node)) {
                 hsm.address = Some(placed.address);

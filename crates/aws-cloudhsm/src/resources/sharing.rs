@@ -36,7 +36,7 @@ impl ResourceManager {
         self.with_records(caller, |resources, now| {
             let id = own_backup_id(caller, &input.resource_arn)?;
             let archive = self.own_backup(resources, now, caller, &id)?;
-            Ok(policy_of(resources, &archive).cloned())
+            Ok(backup_policy(resources, &archive).cloned())
         })
     }
 
@@ -50,7 +50,7 @@ impl ResourceManager {
             let id = own_backup_id(caller, &input.resource_arn)?;
             let archive = self.own_backup(resources, now, caller, &id)?;
 
-            let policy = policy_of(resources, &archive).cloned();
+            let policy = backup_policy(resources, &archive).cloned();
             if policy.is_some() {
                 save_policy(resources, &archive, None)?;
             }
@@ -69,17 +69,18 @@ impl ResourceManager {
         now: Timestamp,
         action: &SharedAction,
     ) -> bool {
-        let can_be_shared = owner.account != caller.account && owner.region == caller.region;
-        if !can_be_shared || self.backup_state(archive, now) != BackupState::Ready {
+        let is_other_account_in_region = owner.account != caller.account && owner.region == caller.region;
+        if !is_other_account_in_region || self.backup_state(archive, now) != BackupState::Ready {
             return false;
         }
 
-        let Some(text) = policy_of(resources, archive) else { return false };
+        let Some(text) = backup_policy(resources, archive) else { return false };
         Policy::read(text.as_str(), &caller.region)
             .is_ok_and(|policy| policy.allows(caller, action, &owner.backup_arn(&archive.id)))
     }
 }
 
+/// Sets a backup's policy, or removes it if `policy` is `None`. The backup keeps its tags.
 fn save_policy(
     resources: &mut Attempt<'_>,
     archive: &BackupInfo,
@@ -89,13 +90,13 @@ fn save_policy(
     save(resources, vec![Entry::Backup(archive.id.clone(), metadata)])
 }
 
-fn policy_of<'a>(resources: &'a Resources, archive: &BackupInfo) -> Option<&'a ResourcePolicy> {
+fn backup_policy<'a>(resources: &'a Resources, archive: &BackupInfo) -> Option<&'a ResourcePolicy> {
     resources.backups.get(&archive.id)?.policy.as_ref()
 }
 
 /// Returns the backup ID in an ARN, after checking that the ARN is in the caller's account and region.
 fn own_backup_id(caller: &Caller, arn: &ResourceArn) -> Result<BackupId, Exception> {
-    let (region, account, id) = arn.parts();
+    let ArnParts { region, account, id } = arn.parts();
     let id: BackupId = id.parse().map_err(|_| {
         errors::invalid(format!("{arn} isn't the ARN of a backup: only backups have policies"))
     })?;

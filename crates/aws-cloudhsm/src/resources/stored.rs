@@ -1,4 +1,4 @@
-//! The in-memory set of all records, and its mapping to the store.
+//! The CloudHSM API's records of clusters and backups in memory, and their encoding in the store.
 //!
 //! A key in the store is one byte for the kind of record, followed by the resource's ID. The value is a
 //! format byte, followed by the JSON of a type in [`super::records`].
@@ -14,21 +14,22 @@ use super::DataPlane;
 use super::records::{BackupMetadata, ClusterRecord, Tags};
 use crate::errors;
 
-const CLUSTER_KEY: u8 = b'c';
-const BACKUP_KEY: u8 = b'b';
+const CLUSTER_KEY_PREFIX: u8 = b'c';
+const BACKUP_KEY_PREFIX: u8 = b'b';
 
 /// All records, keyed by the ID of their cluster or backup.
 pub(super) struct Resources {
     pub(super) clusters: BTreeMap<String, ClusterRecord>,
     pub(super) backups: BTreeMap<String, BackupMetadata>,
-    /// The data plane is told which clusters have records, whenever records have been loaded from the store.
+    /// The data plane, which is notified of the clusters that have records each time records are loaded from
+    /// the store. It leaves the expiry of those clusters' backups to the API.
     plane: Arc<dyn DataPlane>,
 }
 
 /// One attempt at changing the records. The attempt is retried if another machine commits first.
 pub(super) type Attempt<'a> = strongroom_store::Attempt<'a, Resources>;
 
-/// A change of one record.
+/// A change to one record: its new value, or its removal.
 pub(super) enum Entry {
     Cluster(Box<ClusterRecord>),
     RemoveCluster(String),
@@ -57,10 +58,10 @@ impl RecordSet for Resources {
 
     fn encode(entry: &Entry) -> Write {
         let (kind, id, value) = match entry {
-            Entry::Cluster(record) => (CLUSTER_KEY, record.id.as_str(), Some(encode(record))),
-            Entry::RemoveCluster(id) => (CLUSTER_KEY, id.as_str(), None),
-            Entry::Backup(id, metadata) => (BACKUP_KEY, id.as_str(), Some(encode(metadata))),
-            Entry::RemoveBackup(id) => (BACKUP_KEY, id.as_str(), None),
+            Entry::Cluster(record) => (CLUSTER_KEY_PREFIX, record.id.as_str(), Some(encode(record))),
+            Entry::RemoveCluster(id) => (CLUSTER_KEY_PREFIX, id.as_str(), None),
+            Entry::Backup(id, metadata) => (BACKUP_KEY_PREFIX, id.as_str(), Some(encode(metadata))),
+            Entry::RemoveBackup(id) => (BACKUP_KEY_PREFIX, id.as_str(), None),
         };
         Write { key: [&[kind], id.as_bytes()].concat(), value }
     }
@@ -93,9 +94,9 @@ impl Exportable for Resources {
     }
 }
 
-/// The kinds of records whose loss would matter to users. A deleted cluster counts for as long as it has a
-/// record, because the record says who owns the cluster's backups.
-pub const RECORD_KINDS: RecordKinds = &[("clusters", CLUSTER_KEY)];
+/// The kinds of records whose loss would matter to users. The record of a deleted cluster matters too,
+/// because it identifies the owner of the cluster's backups.
+pub const RECORD_KINDS: RecordKinds = &[("clusters", CLUSTER_KEY_PREFIX)];
 
 /// Saves changes in one commit. Logs a failure, unless it only means that another machine committed first.
 pub(super) fn save(resources: &mut Attempt<'_>, entries: Vec<Entry>) -> Result<(), Exception> {
@@ -119,10 +120,10 @@ fn decode_entry(write: &Write) -> Option<Entry> {
     let id = String::from_utf8_lossy(id).into_owned();
 
     Some(match (*kind, &write.value) {
-        (CLUSTER_KEY, Some(value)) => Entry::Cluster(decode(value)?),
-        (CLUSTER_KEY, None) => Entry::RemoveCluster(id),
-        (BACKUP_KEY, Some(value)) => Entry::Backup(id, decode(value)?),
-        (BACKUP_KEY, None) => Entry::RemoveBackup(id),
+        (CLUSTER_KEY_PREFIX, Some(value)) => Entry::Cluster(decode(value)?),
+        (CLUSTER_KEY_PREFIX, None) => Entry::RemoveCluster(id),
+        (BACKUP_KEY_PREFIX, Some(value)) => Entry::Backup(id, decode(value)?),
+        (BACKUP_KEY_PREFIX, None) => Entry::RemoveBackup(id),
         _ => return None,
     })
 }

@@ -58,7 +58,7 @@ pub(super) struct MemoryPlane {
     nodes: Mutex<()>,
     /// Held while an archive is copied.
     copies: Mutex<()>,
-    /// Taken briefly after a certificate is installed.
+    /// Locked briefly after a certificate is installed, so that a test can pause the call at that point.
     certificates: Mutex<()>,
 }
 
@@ -68,8 +68,8 @@ struct World {
     archives: Vec<(BackupInfo, Content)>,
     /// The number of addresses and archives created so far, from which unique values are derived.
     counter: u64,
-    failing: bool,
-    unavailable: bool,
+    is_failing: bool,
+    is_unavailable: bool,
     degraded: BTreeSet<(String, NodeId)>,
 }
 
@@ -85,7 +85,9 @@ struct Cluster {
 struct Content {
     certificate: Option<String>,
     is_activated: bool,
+    /// The strings that stand in for the cluster's keys.
     words: BTreeSet<String>,
+    /// A number that makes the cluster's CSR unique.
     csr: u64,
 }
 
@@ -116,7 +118,7 @@ impl MemoryPlane {
         self.certificates.lock()
     }
 
-    /// Gives a cluster its first officer.
+    /// Activates a cluster, as setting the first officer's password does.
     pub(super) fn activate(&self, cluster: &str) {
         self.change(cluster, |content| content.is_activated = true);
     }
@@ -141,12 +143,12 @@ impl MemoryPlane {
 
     /// Makes all clusters unavailable, or available again.
     pub(super) fn set_unavailable(&self, unavailable: bool) {
-        self.world.lock().unavailable = unavailable;
+        self.world.lock().is_unavailable = unavailable;
     }
 
     /// Makes all changes fail from now on, or succeed again.
     pub(super) fn set_failing(&self, failing: bool) {
-        self.world.lock().failing = failing;
+        self.world.lock().is_failing = failing;
     }
 
     /// Makes a node fail, or work again.
@@ -175,7 +177,7 @@ impl MemoryPlane {
     ) -> Result<PlacedNode, DataPlaneError> {
         let _nodes = self.nodes.lock();
         let mut world = self.world.lock();
-        world.check()?;
+        world.fail_if_requested()?;
 
         let content = Content { csr: world.counter + 1, ..content(&world)? };
         let node = world.place(0, address);
@@ -189,7 +191,7 @@ impl MemoryPlane {
         change: impl FnOnce(&mut BackupInfo),
     ) -> Result<BackupInfo, DataPlaneError> {
         let mut world = self.world.lock();
-        world.check()?;
+        world.fail_if_requested()?;
 
         let found = world.archives.iter_mut().find(|(archive, _)| archive.id == id);
         let (archive, _) = found.ok_or_else(|| no_archive(id))?;
@@ -199,8 +201,8 @@ impl MemoryPlane {
 }
 
 impl World {
-    fn check(&self) -> Result<(), DataPlaneError> {
-        if self.failing {
+    fn fail_if_requested(&self) -> Result<(), DataPlaneError> {
+        if self.is_failing {
             Err(DataPlaneError::Failed("the data plane is out of order".to_owned()))
         } else {
             Ok(())
@@ -247,7 +249,7 @@ fn no_archive(id: &str) -> DataPlaneError {
 impl DataPlane for MemoryPlane {
     fn nodes(&self, cluster: &str) -> Option<Vec<PlacedNode>> {
         let world = self.world.lock();
-        if world.unavailable {
+        if world.is_unavailable {
             return None;
         }
 
@@ -259,7 +261,7 @@ impl DataPlane for MemoryPlane {
     }
 
     fn is_unavailable(&self, _cluster: &str) -> bool {
-        self.world.lock().unavailable
+        self.world.lock().is_unavailable
     }
 
     fn find_address(
@@ -298,7 +300,7 @@ impl DataPlane for MemoryPlane {
     fn add_node(&self, cluster: &str, address: Option<Ipv4Addr>) -> Result<PlacedNode, DataPlaneError> {
         let _nodes = self.nodes.lock();
         let mut world = self.world.lock();
-        world.check()?;
+        world.fail_if_requested()?;
 
         let node_id = world.cluster(cluster)?.next_node;
         let node = world.place(node_id, address);
@@ -312,7 +314,7 @@ impl DataPlane for MemoryPlane {
     fn remove_node(&self, cluster: &str, node: NodeId) -> Result<(), DataPlaneError> {
         let _nodes = self.nodes.lock();
         let mut world = self.world.lock();
-        world.check()?;
+        world.fail_if_requested()?;
 
         world.cluster(cluster)?.nodes.retain(|placed| placed.node != node);
         Ok(())
@@ -325,7 +327,7 @@ impl DataPlane for MemoryPlane {
         }
 
         let mut world = self.world.lock();
-        world.check()?;
+        world.fail_if_requested()?;
         world.clusters.remove(cluster);
         Ok(())
     }
@@ -348,12 +350,13 @@ impl DataPlane for MemoryPlane {
     }
 
     fn initialize(&self, cluster: &str, signed: &str, anchor: &str) -> Result<(), DataPlaneError> {
-        self.world.lock().check()?;
+        self.world.lock().fail_if_requested()?;
         if signed == anchor {
             return Err(DataPlaneError::Rejected("SignedCert and TrustAnchor are the same".to_owned()));
         }
 
         self.change(cluster, |content| content.certificate = Some(signed.to_owned()));
+        // Block here while a test holds the guard from `hold_certificates`.
         drop(self.certificates.lock());
         Ok(())
     }
@@ -364,7 +367,7 @@ impl DataPlane for MemoryPlane {
 
     fn change_kind(&self, cluster: &str, options: CloudHsmOptions) -> Result<(), DataPlaneError> {
         let mut world = self.world.lock();
-        world.check()?;
+        world.fail_if_requested()?;
         if let Some(cluster) = world.clusters.get_mut(cluster) {
             cluster.options = options;
         }
@@ -373,7 +376,7 @@ impl DataPlane for MemoryPlane {
 
     fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, DataPlaneError> {
         let mut world = self.world.lock();
-        world.check()?;
+        world.fail_if_requested()?;
         let source = world.cluster(cluster)?;
         let content = source.content.clone();
 
@@ -411,7 +414,7 @@ impl DataPlane for MemoryPlane {
     fn copy_archive(&self, archive: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError> {
         let _copies = self.copies.lock();
         let mut world = self.world.lock();
-        world.check()?;
+        world.fail_if_requested()?;
 
         let (source, content) = world.archive(archive)?;
         let copy = BackupInfo {

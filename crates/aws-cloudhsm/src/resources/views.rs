@@ -1,4 +1,5 @@
-//! Builds the `Cluster` and `Hsm` structures of responses, from the records and the live state of the nodes.
+//! Builds the `Cluster` and `Hsm` structures for responses. They combine the stored records with the live
+//! state of the nodes, which are the emulated devices behind the HSMs.
 
 use super::ResourceManager;
 use super::data_plane::PlacedNode;
@@ -9,8 +10,7 @@ use crate::shapes::{
 };
 
 impl ResourceManager {
-    /// Returns the API's view of a cluster. An active cluster is reported as `DEGRADED` if one of its HSMs
-    /// is.
+    /// Returns the API's view of a cluster. An active cluster with a degraded HSM is reported as `DEGRADED`.
     pub(super) fn cluster_view(&self, record: &ClusterRecord) -> Cluster {
         let nodes = self.plane.nodes(record.id.as_str());
         let hsms: Vec<_> = record.hsms.iter().map(|hsm| hsm_view(record, hsm, nodes.as_deref())).collect();
@@ -46,7 +46,7 @@ impl ResourceManager {
                 .collect(),
             vpc_id: Some(record.vpc.clone()),
             network_type: Some(record.network),
-            certificates: Some(self.certificates_of(record)),
+            certificates: Some(self.certificates_view(record)),
             tag_list: tag_list(&record.tags),
             mode: Some(record.kind.mode),
         }
@@ -54,7 +54,7 @@ impl ResourceManager {
 
     /// Returns the certificates to report: the CSR and the hardware certificates until the cluster is
     /// initialized, and the signed cluster certificate afterward.
-    fn certificates_of(&self, record: &ClusterRecord) -> Certificates {
+    fn certificates_view(&self, record: &ClusterRecord) -> Certificates {
         match record.state {
             ClusterState::Uninitialized | ClusterState::InitializeInProgress if record.has_active_hsm() => {
                 let certificates = self.plane.certificates(record.id.as_str()).unwrap_or_default();
@@ -72,7 +72,7 @@ pub(super) fn hsm_view(cluster: &ClusterRecord, hsm: &HsmRecord, nodes: Option<&
     let node = nodes.into_iter().flatten().find(|node| Some(node.node) == hsm.node);
     let (state, message) = match hsm.state {
         // Another machine has just created the first node, and this machine hasn't opened the cluster yet.
-        // The HSM isn't reported as active until this machine can return the cluster's certificates.
+        // Report the HSM as still being created, because this machine can't return the certificates yet.
         HsmState::Active if nodes.is_none() && hsm.machine.is_some() => (HsmState::CreateInProgress, None),
         HsmState::Active if !node.is_some_and(|node| node.is_healthy) => (
             HsmState::Degraded,

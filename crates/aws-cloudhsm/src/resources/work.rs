@@ -1,5 +1,5 @@
-//! The slow background work: creating and removing the nodes of HSMs, and backing up a newly activated
-//! cluster.
+//! The slow background work: creating and removing nodes (the emulated devices behind HSMs), and backing up a
+//! newly activated cluster. A cluster is activated when it gets its first officer (administrator).
 //!
 //! [`ResourceManager::reconcile`](super::ResourceManager::reconcile) executes one piece of work at a time,
 //! without the lock on the records, so that API calls aren't blocked. A crash can happen between any two
@@ -22,7 +22,7 @@ use crate::shapes::{ClusterState, HsmState, Timestamp};
 const RETRY_DELAY: i64 = 10;
 /// The maximum length of a `StateMessage` in the API's model, in characters
 /// (<https://github.com/boto/botocore>, botocore/data/cloudhsmv2/2017-04-28/service-2.json).
-const MAX_MESSAGE: usize = 300;
+const MAX_MESSAGE_CHARS: usize = 300;
 
 /// The earliest time for the retry of each failed piece of work, by the ID of its HSM or cluster.
 #[derive(Default)]
@@ -108,7 +108,8 @@ impl ResourceManager {
         None
     }
 
-    /// Returns whether another machine has created a cluster that this machine hasn't opened yet.
+    /// Returns whether another machine has created the cluster's first node, but this machine hasn't opened
+    /// the cluster yet. Creating a node in that state would create the cluster a second time.
     fn is_about_to_open(&self, cluster: &ClusterRecord) -> bool {
         let has_recorded_node = cluster.hsms.iter().any(|hsm| {
             hsm.machine.is_some() && hsm.node.is_some() && hsm.state != HsmState::DeleteInProgress
@@ -175,7 +176,7 @@ impl ResourceManager {
         }
 
         if record != *before {
-            // If saving fails, the work is retried, finds nothing left to do, and saves the record then.
+            // If saving fails, the work is retried. The retry finds its steps done, and saves the record.
             has_failed |= save_cluster(resources, record).is_err();
         }
 
@@ -208,7 +209,7 @@ impl ResourceManager {
                 let message = format!(
                     "The HSM can't be {verb}; Strongroom retries every {RETRY_DELAY} seconds: {error}"
                 );
-                hsm.message = Some(message.chars().take(MAX_MESSAGE).collect());
+                hsm.message = Some(message.chars().take(MAX_MESSAGE_CHARS).collect());
             }
         }
     }
@@ -225,6 +226,7 @@ impl ResourceManager {
             return self.plane.restore(id, cluster.kind.options(), &archive.id, hsm.address);
         }
 
+        // Reuse a node that an earlier attempt created but didn't record.
         if let Some(node) = self.unclaimed_node(cluster) {
             return Ok(node);
         }
@@ -235,8 +237,8 @@ impl ResourceManager {
         self.plane.add_node(id, hsm.address)
     }
 
-    /// Returns a node on this machine that no HSM's record names. A crash between creating a node and saving
-    /// the record leaves such a node.
+    /// Returns a node on this machine that appears in no HSM's record. A crash between creating a node and
+    /// saving the record leaves such a node.
     pub(super) fn unclaimed_node(&self, cluster: &ClusterRecord) -> Option<PlacedNode> {
         let nodes = self.plane.nodes(cluster.id.as_str())?;
         nodes
@@ -254,9 +256,10 @@ impl ResourceManager {
         // After a restore, the record can be older than the cluster, so the data plane is consulted too.
         let is_active = cluster.state == ClusterState::Active || self.plane.is_activated(id);
         if nodes.len() == 1 {
-            // An initialized cluster needs a backup too, or the key for the customer's certificate would be
-            // lost.
-            return self.plane.close(id, is_active || cluster.state == ClusterState::Initialized);
+            // A cluster that is only initialized needs a final backup too, or the private key for the
+            // customer's certificate would be lost.
+            let needs_backup = is_active || cluster.state == ClusterState::Initialized;
+            return self.plane.close(id, needs_backup);
         }
 
         if is_active {
@@ -265,8 +268,8 @@ impl ResourceManager {
         self.plane.remove_node(id, placed.node)
     }
 
-    /// Returns the archive from which a cluster without HSMs is restored: its newest backup, or else its
-    /// seed.
+    /// Returns the archive from which a cluster without HSMs is restored. That is its newest backup, or else
+    /// its seed, the private copy of the backup from which the cluster was created.
     pub(super) fn newest_archive(&self, cluster: &ClusterRecord) -> Result<BackupInfo, DataPlaneError> {
         let id = cluster.id.as_str();
         let mut archives = self.plane.archives();

@@ -22,20 +22,20 @@ pub struct DescribeBackupsInput {
     pub sort_ascending: Option<bool>,
 }
 
-/// The filters of DescribeBackups. A backup must match one value of each filter that is present. No list is
-/// empty.
+/// The filters of DescribeBackups. A backup must match one value of each filter that is present. Validation
+/// has already rejected empty lists.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackupFilters {
     /// The IDs of the backups to list. An unknown ID isn't an error.
     pub backup_ids: Option<Vec<String>>,
-    /// The IDs of the backups whose copies to list.
+    /// Lists the copies of the backups with these IDs.
     pub source_backup_ids: Option<Vec<String>>,
-    /// The IDs of the clusters whose backups to list. A cluster may have been deleted.
+    /// Lists the backups of the clusters with these IDs, which may include deleted clusters.
     pub cluster_ids: Option<Vec<String>>,
     /// The states of the backups to list.
     pub states: Option<Vec<BackupState>>,
-    /// The values of `NeverExpires` of the backups to list.
+    /// Lists the backups whose `NeverExpires` is one of these values.
     pub never_expires: Option<Vec<bool>>,
 }
 

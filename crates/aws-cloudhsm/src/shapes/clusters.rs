@@ -44,14 +44,14 @@ pub struct DescribeClustersInput {
     pub max_results: Option<u32>,
 }
 
-/// The filters of DescribeClusters. A cluster must match one value of each filter that is present. No list is
-/// empty.
+/// The filters of DescribeClusters. A cluster must match one value of each filter that is present. Validation
+/// has already rejected empty lists.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterFilters {
     /// The IDs of the clusters to list. An unknown ID isn't an error.
     pub cluster_ids: Option<Vec<String>>,
-    /// The IDs of the VPCs whose clusters to list.
+    /// Lists the clusters in the VPCs with these IDs.
     pub vpc_ids: Option<Vec<String>>,
     /// The states of the clusters to list.
     pub states: Option<Vec<ClusterState>>,
@@ -127,7 +127,7 @@ pub struct Cluster {
     /// The deadline for rolling back the last change of the HSM type.
     #[serde(serialize_with = "wire::serialize", skip_serializing_if = "Option::is_none")]
     pub hsm_type_rollback_expiration: Option<Timestamp>,
-    /// The initial password of the cluster's first officer. Strongroom never sets this member.
+    /// The initial password of the cluster's first crypto officer (CO). Strongroom never sets this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pre_co_password: Option<String>,
     /// The ID of the cluster's security group, `sg-...`.
@@ -170,10 +170,11 @@ pub struct Certificates {
     /// The certificate for the cluster's key, issued by the hardware of the first HSM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hsm_certificate: Option<String>,
-    /// The certificate for the hardware's key. On AWS the issuer is AWS, and here it's an emulated root.
+    /// The provider's certificate for the hardware's key. In Strongroom, an emulated root stands in for AWS
+    /// as the issuer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub aws_hardware_certificate: Option<String>,
-    /// The certificate for the hardware's key from its manufacturer, which here is an emulated root.
+    /// The manufacturer's certificate for the hardware's key. In Strongroom, an emulated root issues it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub manufacturer_hardware_certificate: Option<String>,
     /// The cluster's certificate, which the customer has signed.

@@ -9,7 +9,7 @@ strongroom_aws::choices! {
         Uninitialized = "UNINITIALIZED",
         /// The cluster is installing the customer's certificates.
         InitializeInProgress = "INITIALIZE_IN_PROGRESS",
-        /// The cluster has its certificates, and needs a password for its first officer.
+        /// The cluster has its certificates, and needs a password for its first officer (administrator).
         Initialized = "INITIALIZED",
         /// The cluster is ready for use.
         Active = "ACTIVE",
@@ -25,8 +25,8 @@ strongroom_aws::choices! {
         Deleted = "DELETED",
         /// At least one of the cluster's HSMs is degraded.
         Degraded = "DEGRADED",
-        /// AWS doesn't document when a cluster has this state, so Strongroom never assigns it. Filters can
-        /// still name it.
+        /// AWS doesn't document when a cluster has this state, so Strongroom never assigns it. The variant
+        /// exists because filters can contain it.
         PendingRollback = "PENDING_ROLLBACK",
     }
     /// The state of an HSM.
@@ -35,7 +35,7 @@ strongroom_aws::choices! {
         CreateInProgress = "CREATE_IN_PROGRESS",
         /// The HSM is ready for use.
         Active = "ACTIVE",
-        /// The HSM's node is stopped, disconnected, or not up to date.
+        /// The node that emulates the HSM is stopped, disconnected, or not up to date.
         Degraded = "DEGRADED",
         /// The HSM is being deleted.
         DeleteInProgress = "DELETE_IN_PROGRESS",

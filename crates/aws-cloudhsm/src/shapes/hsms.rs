@@ -8,7 +8,7 @@ use super::{AvailabilityZone, ClusterId, EniId, HsmId, HsmState, HsmType, IpAddr
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct CreateHsmInput {
-    /// The cluster that gets the HSM.
+    /// The cluster to which the HSM is added.
     pub cluster_id: ClusterId,
     /// The HSM's availability zone, in which the cluster must have a subnet.
     pub availability_zone: AvailabilityZone,

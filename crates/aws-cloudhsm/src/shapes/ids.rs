@@ -95,26 +95,39 @@ impl AvailabilityZone {
     }
 }
 
-impl BackupRef {
-    /// Returns the region and the account if the reference is an ARN, and in any case the backup's ID.
-    pub fn parts(&self) -> (Option<(&str, &str)>, &str) {
-        match self.0.split(':').collect::<Vec<_>>()[..] {
-            [_, _, _, region, account, resource] => {
-                (Some((region, account)), resource.trim_start_matches("backup/"))
-            }
-            _ => (None, &self.0),
-        }
-    }
+/// The variable fields of an ARN, `arn:PARTITION:cloudhsm:REGION:ACCOUNT:TYPE/ID`.
+pub(crate) struct ArnParts<'a> {
+    pub(crate) region: &'a str,
+    pub(crate) account: &'a str,
+    pub(crate) id: &'a str,
 }
 
-impl ResourceArn {
-    /// Returns the region, the account, and the ID of the resource.
-    pub fn parts(&self) -> (&str, &str, &str) {
-        let mut fields = self.0.split(':').skip(3);
+impl<'a> ArnParts<'a> {
+    /// Splits an ARN that has already matched its constraint.
+    fn split(arn: &'a str) -> Self {
+        let mut fields = arn.split(':').skip(3);
         let region = fields.next().unwrap_or_default();
         let account = fields.next().unwrap_or_default();
         let resource = fields.next().unwrap_or_default();
 
-        (region, account, resource.split_once('/').map_or(resource, |(_, id)| id))
+        Self { region, account, id: resource.split_once('/').map_or(resource, |(_, id)| id) }
+    }
+}
+
+impl BackupRef {
+    /// Returns the fields of the ARN, or `None` if the reference is a bare ID.
+    pub(crate) fn arn(&self) -> Option<ArnParts<'_>> {
+        if self.0.starts_with("arn:") { Some(ArnParts::split(&self.0)) } else { None }
+    }
+
+    /// Returns the backup's ID, whichever form the reference has.
+    pub(crate) fn id(&self) -> &str {
+        self.arn().map_or(&self.0, |arn| arn.id)
+    }
+}
+
+impl ResourceArn {
+    pub(crate) fn parts(&self) -> ArnParts<'_> {
+        ArnParts::split(&self.0)
     }
 }

@@ -1,7 +1,7 @@
 //! The inputs and outputs of the operations, with the names of the API's published model.
 //!
 //! These types define the wire format, in which members without a value are omitted. The IDs and the
-//! enumerations are also part of the stored records.
+//! enumerations also appear in the stored records, so changing their encoding changes the stored format too.
 
 mod backups;
 mod clusters;

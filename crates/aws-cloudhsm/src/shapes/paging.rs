@@ -16,9 +16,10 @@ pub struct Page<T> {
     pub next_token: Option<Position>,
 }
 
-/// The sort key of an item in a list. The next page starts after the position of the previous page's last
-/// item, even if items were added or deleted in the meantime. Callers receive the position inside
-/// `NextToken`.
+/// The sort key of an item in a list, which callers receive inside `NextToken`.
+///
+/// The next page starts after the position of the previous page's last item, even if items were added or
+/// deleted in the meantime. The text form is the time in milliseconds, a space, and the ID.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Position {
@@ -55,7 +56,7 @@ impl From<Position> for String {
     }
 }
 
-/// A string that isn't a [`Position`]: a time in milliseconds, a space, and an ID.
+/// A string that isn't the text form of a [`Position`].
 #[derive(Debug, PartialEq, Eq)]
 pub struct PositionError;
 

@@ -6,8 +6,8 @@ use super::{ResourceArn, ResourcePolicy};
 
 /// The input of PutResourcePolicy.
 ///
-/// The published model requires neither member. Strongroom requires both, because a call without either
-/// member would have no effect.
+/// The published model makes both members optional. Strongroom requires them, because a call that omits one
+/// would have no effect.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct PutResourcePolicyInput {
@@ -21,7 +21,7 @@ pub struct PutResourcePolicyInput {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct GetResourcePolicyInput {
-    /// The ARN of the backup whose policy to return.
+    /// The ARN of the backup whose policy is requested.
     pub resource_arn: ResourceArn,
 }
 
@@ -29,7 +29,7 @@ pub struct GetResourcePolicyInput {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeleteResourcePolicyInput {
-    /// The ARN of the backup whose policy to remove.
+    /// The ARN of the backup from which the policy is removed.
     pub resource_arn: ResourceArn,
 }
 
@@ -38,6 +38,7 @@ pub struct DeleteResourcePolicyInput {
 pub struct PolicyOutput {
     /// The ARN of the backup whose policy was changed.
     pub resource_arn: ResourceArn,
-    /// The new policy, or the removed policy if the backup had one.
+    /// After PutResourcePolicy, the new policy. After DeleteResourcePolicy, the removed policy, if there was
+    /// one.
     pub policy: Option<ResourcePolicy>,
 }

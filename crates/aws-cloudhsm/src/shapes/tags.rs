@@ -18,7 +18,7 @@ pub struct Tag {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ListTagsInput {
-    /// The cluster or backup whose tags to list.
+    /// The cluster or backup whose tags are requested.
     pub resource_id: ResourceId,
     /// The position at which the previous page ended.
     pub next_token: Option<Position>,

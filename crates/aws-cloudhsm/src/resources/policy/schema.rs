@@ -1,7 +1,7 @@
 //! The subset of IAM's policy elements that CloudHSM allows.
 //!
 //! Deserializing into these types rejects `Condition` and the negated elements, such as `NotAction`. Serde's
-//! messages reach the caller, and contain the names of these types.
+//! error messages reach the caller and contain the names of these types, so renaming a type changes them.
 
 use serde::Deserialize;
 use serde_json::Value;

@@ -66,7 +66,12 @@ choices! {
     }
 }
 
-/// The hash algorithms that PSS parameters and OCSP requests can name (RFC 4055 section 2.1).
+// PKCS#11's identifiers for the parameter sets of ML-DSA.
+const CKP_ML_DSA_44: u64 = 1;
+const CKP_ML_DSA_65: u64 = 2;
+const CKP_ML_DSA_87: u64 = 3;
+
+/// The hash algorithms that can appear in PSS parameters and OCSP requests (RFC 4055 section 2.1).
 const HASHES: [(Oid, Hash); 5] = [
     (oid::known!("1.3.14.3.2.26"), Hash::Sha1),
     (oid::known!("2.16.840.1.101.3.4.2.4"), Hash::Sha224),
@@ -75,13 +80,13 @@ const HASHES: [(Oid, Hash); 5] = [
     (oid::known!("2.16.840.1.101.3.4.2.3"), Hash::Sha512),
 ];
 
-/// Returns the hash algorithm that an object identifier names.
+/// Returns the hash algorithm with this object identifier, if it's one of [`HASHES`].
 pub(crate) fn hash_from_oid(oid: &Oid) -> Option<Hash> {
     HASHES.iter().find(|(known, _)| known == oid).map(|(_, hash)| *hash)
 }
 
 impl KeyAlgorithm {
-    /// Returns the mechanism and the public key attributes that generate a key pair of this type. Returns
+    /// Returns the mechanism and the public key attributes for generating a key pair of this type. Returns
     /// `None` for SM2.
     pub fn generation(self) -> Option<(Mechanism, Attributes)> {
         let (mechanism, attributes) = match self {
@@ -91,9 +96,9 @@ impl KeyAlgorithm {
             Self::P256 => ec(P256),
             Self::P384 => ec(P384),
             Self::P521 => ec(P521),
-            Self::MlDsa44 => ml_dsa(1),
-            Self::MlDsa65 => ml_dsa(2),
-            Self::MlDsa87 => ml_dsa(3),
+            Self::MlDsa44 => ml_dsa(CKP_ML_DSA_44),
+            Self::MlDsa65 => ml_dsa(CKP_ML_DSA_65),
+            Self::MlDsa87 => ml_dsa(CKP_ML_DSA_87),
             Self::Sm2 => return None,
         };
         Some((Mechanism::plain(mechanism), attributes))
@@ -142,7 +147,7 @@ impl KeyAlgorithm {
 pub(crate) struct Signing {
     /// The identifier that names the algorithm in the signed object.
     pub(crate) identifier: AlgorithmIdentifier,
-    /// The mechanism with which the cluster signs.
+    /// The PKCS#11 mechanism with which the HSM cluster signs.
     pub(crate) mechanism: Mechanism,
     /// The scheme and the hash of an algorithm that signs a digest, or `None` for ML-DSA.
     pub(crate) digest: Option<(Scheme, Hash)>,
@@ -195,6 +200,9 @@ impl Signing {
     }
 
     /// Describes signing with ML-DSA. `oid` is the identifier of the parameter set from RFC 9881.
+    ///
+    /// The mechanism signs mu, a 64-byte hash of the key and the message (FIPS 204), so that a long message
+    /// needn't be sent to the cluster.
     fn ml_dsa(oid: Oid) -> Self {
         let mechanism = Mechanism::plain(MechanismType::STRONGROOM_ML_DSA_EXTERNAL_MU);
         Self { identifier: AlgorithmIdentifier { oid, parameters: None }, mechanism, digest: None }

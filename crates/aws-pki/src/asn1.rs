@@ -1,7 +1,7 @@
 //! The ASN.1 structures that certificates, CSRs, CRLs and OCSP messages share (RFC 5280 section 4.1).
 //!
-//! The types of the `x509-cert` crate normalize the order of a name's attributes, and support only a subset
-//! of object identifiers. The types here preserve the bytes that a client sent.
+//! The types of the `x509-cert` crate aren't used here, because they normalize the order of a name's
+//! attributes, and support only a subset of object identifiers. These types preserve a client's bytes.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -77,6 +77,14 @@ impl Extension {
         Ok(Self { oid, critical, value: OctetString::new(value.to_der()?)? })
     }
 
+    pub(crate) fn critical(oid: Oid, value: &impl Encode) -> der::Result<Self> {
+        Self::new(oid, true, value)
+    }
+
+    pub(crate) fn non_critical(oid: Oid, value: &impl Encode) -> der::Result<Self> {
+        Self::new(oid, false, value)
+    }
+
     /// Decodes the extension's value.
     pub(crate) fn read<'a, T: Decode<'a, Error = der::Error>>(&'a self) -> der::Result<T> {
         T::from_der(self.value.as_bytes())
@@ -98,6 +106,7 @@ pub(crate) fn duplicate_extension(extensions: &[Extension]) -> Option<&Oid> {
 #[derive(Debug, Clone, Copy, Sequence)]
 pub(crate) struct BasicConstraints {
     #[asn1(default = "Default::default")]
+    /// The `cA` flag: whether the certificate belongs to a CA.
     pub(crate) is_authority: bool,
     pub(crate) path_length: Option<u64>,
 }
@@ -140,7 +149,7 @@ pub(crate) fn wrapped(tag: Tag, value: &impl Encode) -> der::Result<Any> {
     Any::new(tag, value.to_der()?)
 }
 
-/// Returns the name of the CRL distribution point at `url`.
+/// Returns the DistributionPointName that refers to the CRL at `url`.
 pub(crate) fn distribution_point(url: &str) -> der::Result<DistributionPointName> {
     Ok(DistributionPointName::FullName(vec![GeneralName::UniformResourceIdentifier(Ia5String::new(url)?)]))
 }

@@ -49,8 +49,8 @@ pub(crate) struct Certificate {
     /// Whether the subject and the issuer are the same name. The certificate need not be self-signed.
     pub(crate) is_self_issued: bool,
     pub(crate) basic_constraints: Option<BasicConstraints>,
-    /// The subject key identifier, which becomes the authority key identifier in everything that this key
-    /// signs.
+    /// The subject key identifier, which becomes the authority key identifier in the certificates and CRLs
+    /// that this key signs. If the extension is absent, the identifier is computed from the key.
     pub(crate) key_id: OctetString,
 }
 
@@ -76,10 +76,12 @@ impl Certificate {
         self.content.extensions.as_deref().unwrap_or_default()
     }
 
+    /// Returns the start of the validity period, in seconds since 1970.
     pub(crate) fn not_before(&self) -> i64 {
         unix_seconds(self.content.period.not_before)
     }
 
+    /// Returns the end of the validity period, in seconds since 1970.
     pub(crate) fn not_after(&self) -> i64 {
         unix_seconds(self.content.period.not_after)
     }
@@ -114,9 +116,9 @@ impl Certificate {
 pub struct Summary {
     /// The subject in the format of RFC 4514: the last RDN first, and uncommon attributes in hexadecimal.
     pub subject: String,
-    /// The first second of the validity period.
+    /// The start of the validity period, in seconds since 1970.
     pub not_before: i64,
-    /// The last second of the validity period.
+    /// The inclusive end of the validity period, in seconds since 1970.
     pub not_after: i64,
 }
 

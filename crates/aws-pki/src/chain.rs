@@ -1,4 +1,7 @@
 //! A CA's certificate chain: parsing it from PEM, and the limits that it imposes on new certificates.
+//!
+//! A chain is imported through two request members: `Certificate` has the CA's own certificate, and
+//! `CertificateChain` those of its ancestors. A certificate's *level* is its distance from the CA's own.
 
 use std::fmt::Display;
 
@@ -14,7 +17,8 @@ use crate::{PkiError, Result, oid};
 
 const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const PEM_END: &str = "-----END CERTIFICATE-----";
-/// The maximum length of a Base64 line in PEM that is served unchanged. PEM uses 64 characters, and MIME 76.
+/// The maximum length of a Base64 line in an imported text that is returned to clients unchanged. PEM uses 64
+/// characters, and MIME 76.
 const MAX_LINE_LEN: usize = 76;
 /// The maximum number of certificates in `CertificateChain`. AWS supports five levels. The limit bounds the
 /// work of an import, in which each level's constraints are checked against all names below that level.
@@ -29,6 +33,7 @@ pub struct Chain {
     pub(crate) links: Vec<Link>,
     certificate_text: String,
     chain_text: Option<String>,
+    /// All certificates in PEM, as [`Self::for_issued`] returns them.
     for_issued: String,
 }
 
@@ -75,8 +80,8 @@ impl Chain {
         Ok(Self { links, certificate_text, chain_text, for_issued })
     }
 
-    /// Returns the CA's certificate as PEM that every client can read. The imported text is returned
-    /// unchanged if it qualifies, and is re-encoded otherwise.
+    /// Returns the CA's certificate in PEM. A text that was imported as plain PEM is returned unchanged. Any
+    /// other text is re-encoded, so that every client can read it.
     pub fn certificate_text(&self) -> &str {
         &self.certificate_text
     }
@@ -107,7 +112,7 @@ impl Chain {
         self.own().not_after()
     }
 
-    /// Returns whether two chains give the CA the same subject and key identifier. Clients use these two
+    /// Returns whether the CA has the same subject and key identifier in both chains. Clients use these two
     /// fields to match a certificate with its CRL.
     pub fn is_same_issuer(&self, other: &Self) -> bool {
         self.own().subject.encoded == other.own().subject.encoded && self.own().key_id == other.own().key_id
@@ -171,8 +176,9 @@ pub(crate) fn remaining_levels(links: &[Link]) -> Option<(i128, &Certificate)> {
     strictest
 }
 
-/// Checks a certificate's subject and alternative names against the name constraints of its `ancestors`. An
-/// error names `subject_member` or `names_member`, the request member from which the forbidden name came.
+/// Checks a certificate's subject and alternative names against the name constraints of its `ancestors`.
+/// `subject_member` and `names_member` are the request members that these names came from, for error
+/// messages.
 pub(crate) fn check_names(
     ancestors: &[Link],
     subject: &Name,
@@ -196,7 +202,7 @@ pub(crate) fn member_at(level: usize) -> String {
     if level == 0 { "Certificate".to_owned() } else { format!("Certificate {level} in CertificateChain") }
 }
 
-/// Returns the error for a malformed certificate. `problem` completes a sentence whose subject is `member`.
+/// Returns the error for a malformed certificate. The message is `member` followed by `problem`.
 pub(crate) fn malformed(member: &str, problem: impl Display) -> PkiError {
     PkiError::MalformedCertificate(format!("{member} {problem}."))
 }

@@ -7,7 +7,7 @@ use strongroom_aws::choices;
 use crate::asn1::{
     AttributeTypeAndValue, BasicConstraints, Extension, SubjectPublicKeyInfo, constructed, wrapped,
 };
-use crate::csr::CertificationRequestInfo;
+use crate::csr::{CSR_VERSION_1, CertificationRequestInfo};
 use crate::names::Name;
 use crate::oid::{self, Oid};
 use crate::subject::{GeneralName, Subject, optional_members};
@@ -69,13 +69,14 @@ optional_members! {
 }
 
 impl Configuration {
-    /// Validates the configuration, which is possible before the CA has a key.
+    /// Validates the configuration. This needs no key, so it can run before the CA's key is generated.
     ///
     /// # Errors
     /// Returns [`PkiError::InvalidArgs`] if the two algorithms don't match, or if the subject or an extension
     /// can't be encoded.
     pub fn check(&self) -> Result<()> {
         self.key_algorithm.check_can_sign(self.signing_algorithm, &format!("{MEMBER}.SigningAlgorithm"))?;
+        // The results are discarded. Encoding them is what validates the subject and the extensions.
         self.subject_name()?;
         self.extensions()?;
         Ok(())
@@ -91,7 +92,7 @@ impl Configuration {
             value: wrapped(Tag::Set, &self.extensions()?)?,
         };
         let info = CertificationRequestInfo {
-            version: 0,
+            version: CSR_VERSION_1,
             subject: self.subject_name()?.encoded,
             key: SubjectPublicKeyInfo::from_der(public_key_info)?,
             attributes: Some(wrapped(constructed(0), &extension_request)?),
@@ -107,7 +108,7 @@ impl Configuration {
     /// Returns the extensions that the CSR requests: BasicConstraints for a CA, and those in `CsrExtensions`.
     fn extensions(&self) -> Result<Vec<Extension>> {
         let constraints = BasicConstraints { is_authority: true, path_length: None };
-        let mut extensions = vec![Extension::new(oid::BASIC_CONSTRAINTS, true, &constraints)?];
+        let mut extensions = vec![Extension::critical(oid::BASIC_CONSTRAINTS, &constraints)?];
         let Some(configured) = &self.csr_extensions else { return Ok(extensions) };
 
         if let Some(key_usage) = &configured.key_usage {
@@ -123,13 +124,14 @@ impl Configuration {
             });
         }
         if !descriptions.is_empty() {
-            extensions.push(Extension::new(oid::SUBJECT_INFO_ACCESS, false, &descriptions)?);
+            extensions.push(Extension::non_critical(oid::SUBJECT_INFO_ACCESS, &descriptions)?);
         }
         Ok(extensions)
     }
 }
 
 impl AccessMethod {
+    /// Returns the method's identifier. `member` is the method's path in the request, for error messages.
     fn oid(&self, member: &str) -> Result<Oid> {
         match (self.access_method_type, &self.custom_object_identifier) {
             (Some(AccessMethodType::Repository), None) => Ok(oid::known!("1.3.6.1.5.5.7.48.5")),

@@ -3,6 +3,10 @@
 //! Each name is converted to a sort key: a byte string that starts with the name's most general part, such as
 //! the top-level domain. All names in a subtree then share a prefix, which a binary search can find. Checking
 //! many names against many subtrees therefore doesn't compare every pair.
+//!
+//! For example, the key of `www.example.com` is `<com><example><www>$`, where `<`, `>` and `$` stand for
+//! [`LABEL_START`], [`LABEL_END`] and [`NAME_END`]. The subtree `example.com` has the prefix
+//! `<com><example>`.
 
 use std::net::IpAddr;
 
@@ -25,8 +29,8 @@ pub(crate) struct Constraints {
     excluded: PrefixesByForm,
 }
 
-/// Why a certificate's name constraints are rejected. The message completes a sentence whose subject is the
-/// certificate.
+/// Why a certificate's name constraints are rejected. The message has no subject, because the caller prefixes
+/// it with the certificate's name.
 #[derive(Debug, Error)]
 pub(crate) enum ConstraintsError {
     #[error("has name constraints that can't be read ({0}): issue it again")]
@@ -130,16 +134,17 @@ impl Constraints {
         Err(ForbiddenName { kind, name })
     }
 
-    /// Returns whether the constraints allow the name whose sort key `key` computes. A name without a sort
-    /// key, such as a URI without a host, is allowed only if its form has no constraints.
-    fn allows(&self, form: Form, key: impl FnOnce() -> Option<Vec<u8>>) -> bool {
+    /// Returns whether the constraints allow a name. `sort_key` computes the name's key, and is called only
+    /// if the form has constraints. A name without a key, such as a URI without a host, violates any of them.
+    fn allows(&self, form: Form, sort_key: impl FnOnce() -> Option<Vec<u8>>) -> bool {
         let permitted = &self.permitted[form as usize];
         let excluded = &self.excluded[form as usize];
         if permitted.is_empty() && excluded.is_empty() {
             return true;
         }
 
-        key().is_some_and(|key| (permitted.is_empty() || permitted.covers(&key)) && !excluded.covers(&key))
+        sort_key()
+            .is_some_and(|key| (permitted.is_empty() || permitted.covers(&key)) && !excluded.covers(&key))
     }
 }
 
@@ -177,6 +182,7 @@ fn index_subtrees(subtrees: Option<Vec<GeneralSubtree>>) -> Result<PrefixesByFor
 /// Returns the form of a subtree's base name, and the prefix that the sort keys of all names in the subtree
 /// share. Returns `None` if the name is invalid or has an unsupported form.
 fn subtree_prefix(base: &Any) -> Option<(Form, Vec<u8>)> {
+    // An IP constraint includes a mask, so `AlternativeName::read` would reject its length.
     if base.tag() == names::IP {
         return Some((Form::Ip, network_prefix(base.value())?));
     }
@@ -185,6 +191,7 @@ fn subtree_prefix(base: &Any) -> Option<(Form, Vec<u8>)> {
         AlternativeName::Dns(domain) => {
             Some((Form::Dns, subdomains_prefix(&domain).unwrap_or_else(|| domain_prefix(&domain))))
         }
+        // An email constraint is either a complete address, or the host or domain of addresses.
         AlternativeName::Email(name) => Some((
             Form::Email,
             mailbox_key(&name).unwrap_or_else(|| hosts_prefix(name.trim_start_matches('@'))),
@@ -253,6 +260,7 @@ fn ip_key(address: &[u8]) -> Vec<u8> {
 /// Returns the prefix for an IP constraint, which is an address followed by a mask. Returns `None` if the
 /// length is invalid, or if the mask's ones aren't contiguous.
 fn network_prefix(constraint: &[u8]) -> Option<Vec<u8>> {
+    // The length is twice that of an IPv4 or an IPv6 address.
     if !matches!(constraint.len(), 8 | 32) {
         return None;
     }
@@ -264,7 +272,7 @@ fn network_prefix(constraint: &[u8]) -> Option<Vec<u8>> {
     }
 
     let mut key = ip_key(address);
-    key.truncate(1 + prefix_len);
+    key.truncate(1 + prefix_len); // The first byte is the address length.
     Some(key)
 }
 

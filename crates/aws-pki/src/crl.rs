@@ -9,6 +9,9 @@ use crate::asn1::{AlgorithmIdentifier, Extension, date, distribution_point};
 use crate::extensions::authority_key_id;
 use crate::{Issuer, Result, Serial, Unsigned, oid};
 
+/// The encoded value of the version `v2`, which a CRL with extensions must have.
+const CRL_VERSION_2: u8 = 1;
+
 choices! {
     /// Why a certificate was revoked.
     RevocationReason {
@@ -51,7 +54,8 @@ pub struct Crl<'a> {
     pub this_update: i64,
     /// When the CRL expires, in seconds since 1970.
     pub next_update: i64,
-    /// For a partitioned CRL, the URL that the partition's certificates name. `None` for a complete CRL.
+    /// For a partitioned CRL, which covers only some of the CA's certificates, the distribution point URL in
+    /// those certificates. `None` for a complete CRL.
     pub partition_url: Option<&'a str>,
     /// The revoked certificates to list.
     pub revoked: &'a [Revoked],
@@ -78,8 +82,8 @@ struct RevokedCertificate {
 }
 
 impl RevocationReason {
-    /// Returns the reason code for a CRL entry. The code for `UNSPECIFIED` is omitted (RFC 5280 section
-    /// 5.3.1).
+    /// Returns the reason code for a CRL entry, or `None` for `UNSPECIFIED`, which an entry should express by
+    /// omitting the code (RFC 5280 section 5.3.1).
     pub(crate) fn code(self) -> Option<CrlReason> {
         match self {
             Self::Unspecified => None,
@@ -102,14 +106,14 @@ impl Issuer<'_> {
     pub fn crl(&self, crl: &Crl<'_>) -> Result<Unsigned> {
         let ca_certificate = self.imported_chain()?.own();
         let mut extensions =
-            vec![authority_key_id(ca_certificate)?, Extension::new(oid::CRL_NUMBER, false, &crl.number)?];
+            vec![authority_key_id(ca_certificate)?, Extension::non_critical(oid::CRL_NUMBER, &crl.number)?];
         if let Some(url) = crl.partition_url {
             extensions.push(issuing_distribution_point(url)?);
         }
 
         let signing = self.configuration.signing_algorithm.signing()?;
         let content = TbsCertList {
-            version: 1,
+            version: CRL_VERSION_2,
             algorithm: signing.identifier.clone(),
             issuer: ca_certificate.subject.encoded.clone(),
             this_update: date(crl.this_update).into(),
@@ -121,7 +125,7 @@ impl Issuer<'_> {
     }
 }
 
-/// Returns the extension that limits a CRL to the certificates that name `url` as their distribution point.
+/// Returns the extension that limits a CRL to the certificates whose distribution point is `url`.
 fn issuing_distribution_point(url: &str) -> der::Result<Extension> {
     let point = IssuingDistributionPoint {
         distribution_point: Some(distribution_point(url)?),
@@ -131,7 +135,7 @@ fn issuing_distribution_point(url: &str) -> der::Result<Extension> {
         indirect_crl: false,
         only_contains_attribute_certs: false,
     };
-    Extension::new(oid::ISSUING_DISTRIBUTION_POINT, true, &point)
+    Extension::critical(oid::ISSUING_DISTRIBUTION_POINT, &point)
 }
 
 /// Encodes the list of revoked certificates. Returns `None` for an empty list, which a CRL must omit.
@@ -143,6 +147,8 @@ fn encode_entries(revoked: &[Revoked]) -> der::Result<Option<Any>> {
         return Ok(None);
     }
 
+    // Encode each reason's extensions only once. `ALL` is in declaration order, so `reason as usize` indexes
+    // this list.
     let extensions_by_reason: Vec<_> =
         RevocationReason::ALL.iter().map(|reason| entry_extensions(*reason)).collect::<der::Result<_>>()?;
 
@@ -161,5 +167,5 @@ fn encode_entries(revoked: &[Revoked]) -> der::Result<Option<Any>> {
 /// Encodes the extensions of a CRL entry, which consist of the reason code if there is one.
 fn entry_extensions(reason: RevocationReason) -> der::Result<Option<Any>> {
     let Some(code) = reason.code() else { return Ok(None) };
-    Any::encode_from(&vec![Extension::new(oid::CRL_REASON, false, &code)?]).map(Some)
+    Any::encode_from(&vec![Extension::non_critical(oid::CRL_REASON, &code)?]).map(Some)
 }

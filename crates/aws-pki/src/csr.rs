@@ -14,6 +14,9 @@ use crate::names::{AlternativeName, Name};
 use crate::verify::{SignatureError, verify_signature};
 use crate::{PkiError, Result, oid};
 
+/// The encoded value of the version `v1`, the only version of PKCS #10.
+pub(crate) const CSR_VERSION_1: u8 = 0;
+
 /// The part of a CSR that its subject signs (RFC 2986 section 4.1).
 #[derive(Sequence)]
 pub(crate) struct CertificationRequestInfo {
@@ -44,7 +47,7 @@ impl Csr {
 
         let signed = Signed::from_der(&der).map_err(corrupt)?;
         let info: CertificationRequestInfo = signed.content.decode_as().map_err(corrupt)?;
-        if info.version != 0 {
+        if info.version != CSR_VERSION_1 {
             return Err(malformed(format!(
                 "has the version number {}, and PKCS #10 has only 0: create it again",
                 info.version
@@ -65,7 +68,7 @@ impl Csr {
     }
 }
 
-/// Returns the error for a malformed CSR. `problem` completes a sentence whose subject is the `Csr` member.
+/// Returns the error for a malformed CSR. The message is `Csr`, the request member, followed by `problem`.
 pub(crate) fn malformed(problem: impl Display) -> PkiError {
     PkiError::MalformedCsr(format!("Csr {problem}."))
 }
@@ -98,7 +101,7 @@ fn requested_extensions(attributes: Option<&Any>) -> der::Result<Vec<Extension>>
 }
 
 /// Checks that no extension is duplicated, and that the CSR has a subject or an alternative name. Returns the
-/// extensions without an empty SubjectAltName.
+/// extensions, from which SubjectAltName is removed if it's empty.
 fn validated_extensions(mut extensions: Vec<Extension>, subject: &Name) -> Result<Vec<Extension>> {
     if let Some(oid) = duplicate_extension(&extensions) {
         return Err(malformed(format!("has the extension {oid} twice: create it with each extension once")));
@@ -115,7 +118,7 @@ fn validated_extensions(mut extensions: Vec<Extension>, subject: &Name) -> Resul
         ));
     }
 
-    // Some programs request an empty SubjectAltName, which a certificate must not contain.
+    // Drop an empty SubjectAltName. Some programs request one, but a certificate must not contain it.
     if names.is_empty() {
         extensions.retain(|extension| extension.oid != oid::SUBJECT_ALT_NAME);
     }

@@ -6,8 +6,8 @@ use thiserror::Error;
 /// The result of this crate's functions.
 pub type Result<T, E = PkiError> = std::result::Result<T, E>;
 
-/// Why a call failed. Each variant corresponds to an exception of AWS Private CA, and holds a message that
-/// names the offending member of the request.
+/// Why a call failed. Each variant corresponds to an exception of AWS Private CA, and holds the message for
+/// the caller. The message identifies the request member that is at fault.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum PkiError {
     /// A CSR is corrupt or contradicts itself.
@@ -22,7 +22,7 @@ pub enum PkiError {
     /// A member has a value that can't be used.
     #[error("{0}")]
     InvalidArgs(String),
-    /// The request doesn't fit the CA's type or state.
+    /// The request isn't allowed for the CA's type or in its current state.
     #[error("{0}")]
     InvalidRequest(String),
     /// A certificate violates a limit on its validity, path length or names.
@@ -49,8 +49,8 @@ impl From<PkiError> for Exception {
     }
 }
 
-/// Treats a DER error as a bug, which is right only while encoding. Code that decodes a client's data must
-/// map its errors to a variant that names the member.
+/// Treats a DER error as an internal error, which is right only while encoding. Code that decodes a client's
+/// data must not use this conversion, but report which request member is malformed.
 impl From<der::Error> for PkiError {
     fn from(error: der::Error) -> Self {
         Self::Internal(format!("The result can't be encoded ({error}). This is a bug in Strongroom."))

@@ -1,5 +1,5 @@
-//! Assembles the extensions of a new certificate. The template takes precedence over `ApiPassthrough`, and
-//! `ApiPassthrough` over the CSR
+//! Assembles the extensions of a new certificate from three sources: the [`Template`](crate::Template), the
+//! request's `ApiPassthrough` member, and the CSR. Earlier sources take precedence over later ones
 //! (<https://docs.aws.amazon.com/privateca/latest/userguide/template-order-of-operations.html>).
 
 use std::collections::HashSet;
@@ -20,8 +20,8 @@ use crate::template::Role;
 use crate::usage::key_usage;
 use crate::{Order, Result, constraints};
 
-/// An extension whose value can't be decoded. The message completes a sentence whose subject is the request
-/// member that contains the extension.
+/// An extension whose value can't be decoded. The message has no subject, because the caller prefixes it with
+/// the request member that contains the extension.
 #[derive(Debug, Error)]
 #[error("has an invalid value for the extension {name}, {oid} ({cause}): encode it as RFC 5280 defines it")]
 pub(crate) struct ExtensionError {
@@ -35,13 +35,15 @@ type Decoder = fn(&Extension) -> der::Result<()>;
 /// The extensions that most clients decode, each with its name and a function that checks its structure.
 static DECODERS: [(Oid, &str, Decoder); 7] = [
     (oid::KEY_USAGE, "KeyUsage", |value| value.read::<KeyUsage>().map(drop)),
-    (oid::EXTENDED_KEY_USAGE, "ExtendedKeyUsage", |value| non_empty::<Oid>(value.read()?)),
-    (oid::SUBJECT_ALT_NAME, "SubjectAltName", |value| non_empty(AlternativeName::list(value)?)),
+    (oid::EXTENDED_KEY_USAGE, "ExtendedKeyUsage", |value| require_non_empty::<Oid>(value.read()?)),
+    (oid::SUBJECT_ALT_NAME, "SubjectAltName", |value| require_non_empty(AlternativeName::list(value)?)),
     (oid::NAME_CONSTRAINTS, "NameConstraints", constraints::check_structure),
-    (oid::CERTIFICATE_POLICIES, "CertificatePolicies", |value| non_empty::<Vec<Any>>(value.read()?)),
-    (oid::CRL_DISTRIBUTION_POINTS, "CRLDistributionPoints", |value| non_empty::<Vec<Any>>(value.read()?)),
+    (oid::CERTIFICATE_POLICIES, "CertificatePolicies", |value| require_non_empty::<Vec<Any>>(value.read()?)),
+    (oid::CRL_DISTRIBUTION_POINTS, "CRLDistributionPoints", |value| {
+        require_non_empty::<Vec<Any>>(value.read()?)
+    }),
     (oid::AUTHORITY_INFO_ACCESS, "AuthorityInfoAccess", |value| {
-        non_empty::<AttributeTypeAndValue>(value.read()?)
+        require_non_empty::<AttributeTypeAndValue>(value.read()?)
     }),
 ];
 
@@ -61,8 +63,10 @@ pub(crate) fn merged(
     let mut extensions = Vec::from_iter(alternative_names.cloned());
     extensions.extend(template_extensions(order, issuer, csr)?);
 
+    // Each extension is taken from the first source that has it. An extension that the template forbids is
+    // marked as taken too, so that no later source can add it.
     let mut taken: HashSet<Oid> = extensions.iter().map(|extension| extension.oid.clone()).collect();
-    if !order.template.can_name_crl() {
+    if !order.template.allows_crl_distribution_points() {
         taken.insert(oid::CRL_DISTRIBUTION_POINTS);
     }
 
@@ -103,7 +107,7 @@ fn template_extensions(
         extensions.push(authority_key_id(issuer)?);
     }
     let key_id = OctetString::new(csr.key.hash(Hash::Sha1))?;
-    extensions.push(Extension::new(oid::SUBJECT_KEY_ID, false, &key_id)?);
+    extensions.push(Extension::non_critical(oid::SUBJECT_KEY_ID, &key_id)?);
 
     if !family.key_usages.is_empty() {
         extensions.push(key_usage(family.key_usages)?);
@@ -117,7 +121,7 @@ fn template_extensions(
         )?);
     }
 
-    // A root certificate can't be revoked, so it names neither a CRL nor an OCSP responder.
+    // A root certificate can't be revoked, so it gets neither a CRL's URL nor an OCSP responder's.
     if template.is_root() {
         return Ok(extensions);
     }
@@ -136,23 +140,23 @@ fn crl_distribution_points(url: &str) -> der::Result<Extension> {
         reasons: None,
         crl_issuer: None,
     };
-    Extension::new(oid::CRL_DISTRIBUTION_POINTS, false, &vec![point])
+    Extension::non_critical(oid::CRL_DISTRIBUTION_POINTS, &vec![point])
 }
 
-/// Returns the AuthorityInfoAccess extension that names an OCSP responder.
+/// Returns the AuthorityInfoAccess extension with the URL of an OCSP responder.
 fn ocsp_responder(url: &str) -> der::Result<Extension> {
     let responder = AttributeTypeAndValue { oid: oid::OCSP, value: Any::new(names::URI, url.as_bytes())? };
-    Extension::new(oid::AUTHORITY_INFO_ACCESS, false, &vec![responder])
+    Extension::non_critical(oid::AUTHORITY_INFO_ACCESS, &vec![responder])
 }
 
 /// Returns the AuthorityKeyIdentifier extension for a certificate or CRL that `issuer` signs.
 pub(crate) fn authority_key_id(issuer: &Certificate) -> der::Result<Extension> {
     let value = AuthorityKeyIdentifier { key_identifier: Some(issuer.key_id.clone()), ..Default::default() };
-    Extension::new(oid::AUTHORITY_KEY_ID, false, &value)
+    Extension::non_critical(oid::AUTHORITY_KEY_ID, &value)
 }
 
-/// Checks the structure of an extension that most clients decode, and accepts any other extension. A client
-/// rejects the whole certificate if one such extension is malformed.
+/// Checks the structure of an extension if it's in [`DECODERS`], and accepts any other extension. Clients
+/// would reject the whole certificate if one of those extensions were malformed.
 pub(crate) fn check_decodable(extension: &Extension) -> Result<(), ExtensionError> {
     match DECODERS.iter().find(|(oid, ..)| *oid == extension.oid) {
         Some((oid, name, decode)) => decode(extension).map_err(|cause| ExtensionError { name, oid, cause }),
@@ -160,6 +164,6 @@ pub(crate) fn check_decodable(extension: &Extension) -> Result<(), ExtensionErro
     }
 }
 
-fn non_empty<T>(list: Vec<T>) -> der::Result<()> {
+fn require_non_empty<T>(list: Vec<T>) -> der::Result<()> {
     if list.is_empty() { Err(Tag::Sequence.length_error().into()) } else { Ok(()) }
 }

@@ -1,5 +1,8 @@
 //! Validates the certificates that `ImportCertificateAuthorityCertificate` installs in a CA
 //! (<https://docs.aws.amazon.com/privateca/latest/APIReference/API_ImportCertificateAuthorityCertificate.html>).
+//!
+//! A certificate's `level` is its index in the chain: 0 for the CA's own certificate, 1 for its issuer's, and
+//! so on up to the root.
 
 use der::Decode;
 use x509_cert::ext::pkix::KeyUsage;
@@ -32,7 +35,8 @@ static MAY_BE_CRITICAL: [Oid; 13] = [
 
 impl Chain {
     /// Parses the `Certificate` and `CertificateChain` members of an import, and checks that they form a
-    /// valid chain for the CA. `public_key_info` is the CA's SubjectPublicKeyInfo in DER.
+    /// valid chain for the CA. `public_key_info` is the CA's SubjectPublicKeyInfo in DER, and `now` is in
+    /// seconds since 1970.
     ///
     /// # Errors
     /// Returns [`PkiError::MalformedCertificate`], [`PkiError::CertificateMismatch`],
@@ -65,6 +69,7 @@ impl Chain {
         for (level, link) in links.iter().enumerate() {
             check_ca_certificate(&link.certificate, level, now)?;
         }
+        // Go down from the root, so that the error is about the highest certificate that breaks a limit.
         for level in (0..links.len()).rev() {
             check_inherited_limits(links, level)?;
         }
@@ -127,8 +132,9 @@ fn check_issuer(links: &[Link], level: usize) -> Result<()> {
     let signer = next.unwrap_or(certificate);
     if !certificate.names_as_issuer(signer) {
         let issuer = certificate.issuer.quoted();
-        let is_elsewhere = links[1..].iter().any(|link| certificate.names_as_issuer(&link.certificate));
-        return Err(mismatch(if is_elsewhere {
+        let has_issuer_elsewhere =
+            links[1..].iter().any(|link| certificate.names_as_issuer(&link.certificate));
+        return Err(mismatch(if has_issuer_elsewhere {
             format!(
                 "CertificateChain is in the wrong order: {issuer}, the issuer of {member}, must follow it. Put the root last."
             )
@@ -170,6 +176,7 @@ fn check_ca_certificate(certificate: &Certificate, level: usize, now: i64) -> Re
 
     let usage =
         find_extension(extensions, &oid::KEY_USAGE).and_then(|extension| extension.read::<KeyUsage>().ok());
+    // The ancestors have signed a certificate in this chain, so their KeyUsage must allow that.
     if level > 0 && usage.is_some_and(|usage| !usage.key_cert_sign()) {
         return Err(PkiError::Validation(format!(
             "{member} has a KeyUsage without keyCertSign, so it can't sign certificates: issue it with that usage."
@@ -208,14 +215,16 @@ fn check_extensions(extensions: &[Extension], member: &str) -> Result<()> {
 /// Checks the certificate at `level` against the path lengths and the name constraints of its ancestors.
 fn check_inherited_limits(links: &[Link], level: usize) -> Result<()> {
     let certificate = &links[level].certificate;
+    // A self-issued certificate is the root's, or only renews a key. Neither path lengths nor name
+    // constraints apply to it (RFC 5280 section 6.1).
     if certificate.is_self_issued {
         return Ok(());
     }
     let member = member_at(level);
     let ancestors = &links[level + 1..];
 
-    // The CA's own certificate must not claim a greater path length than its ancestors leave. The same rule
-    // applies when a CA certificate is issued.
+    // Each certificate needs one of the levels that its ancestors leave. The CA's own certificate also needs
+    // the levels that its path length claims, as it would if it were issued here.
     let claimed = if level == 0 { certificate.path_length().unwrap_or(0) } else { 0 };
     if let Some((remaining, limiting)) = remaining_levels(ancestors)
         && remaining <= i128::from(claimed)

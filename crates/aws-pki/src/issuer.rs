@@ -13,6 +13,9 @@ use crate::{
     Template, Unsigned, Validity, extensions, oid, validity,
 };
 
+/// The encoded value of the version `v3`, which a certificate with extensions must have.
+const X509_VERSION_3: u8 = 2;
+
 /// The public data of a CA, from which certificates, CRLs and OCSP responses are built.
 #[derive(Debug, Clone, Copy)]
 pub struct Issuer<'a> {
@@ -33,7 +36,7 @@ pub struct Order<'a> {
     pub csr: &'a [u8],
     /// The algorithm of the certificate's signature.
     pub signing_algorithm: SigningAlgorithm,
-    /// The template that `TemplateArn` names.
+    /// The template that `TemplateArn` selects.
     pub template: Template,
     /// The `ApiPassthrough` member, which is ignored unless the template allows API passthrough.
     pub passthrough: Option<&'a ApiPassthrough>,
@@ -65,7 +68,8 @@ impl<'a> Issuer<'a> {
         self.configuration.key_algorithm.check_can_sign(order.signing_algorithm, "SigningAlgorithm")?;
         let csr = Csr::read(order.csr)?;
         let chain = self.chain_for(template, &csr)?;
-        let (not_before, not_after) = validity::period(order, chain.map(Chain::not_after))?;
+        let validity::Period { not_before, not_after } =
+            validity::period(order, chain.map(Chain::not_after))?;
 
         let (api_subject, api_extensions) = passthrough_content(order)?;
         let (subject, subject_member) = match api_subject {
@@ -91,9 +95,10 @@ impl<'a> Issuer<'a> {
 
         let signing = order.signing_algorithm.signing()?;
         let content = TbsCertificate {
-            version: 2,
+            version: X509_VERSION_3,
             serial: Int::from_der(&order.serial.number().to_der()?)?,
             algorithm: signing.identifier.clone(),
+            // Without a chain, this is a root's own certificate, whose issuer is its subject.
             issuer: chain.map_or(&subject, |chain| &chain.own().subject).encoded.clone(),
             period: ValidityPeriod { not_before: date(not_before).into(), not_after: date(not_after).into() },
             subject: subject.encoded,
@@ -105,7 +110,7 @@ impl<'a> Issuer<'a> {
         Unsigned::new(&content, signing, self.public_key_info)
     }
 
-    /// Returns the CA's chain, without which the CA can sign nothing but a root's own certificate.
+    /// Returns the CA's chain, or an error if no certificate has been imported yet.
     pub(crate) fn imported_chain(&self) -> Result<&'a Chain> {
         self.chain.ok_or_else(|| {
             PkiError::InvalidRequest(
@@ -150,8 +155,9 @@ fn passthrough_content(order: &Order<'_>) -> Result<(Option<Name>, Vec<Extension
 /// Makes SubjectAltName critical, as RFC 5280 section 4.2.1.6 requires in a certificate with an empty
 /// subject.
 ///
-/// Like AWS, this function rejects a CSR whose extension isn't critical already. The flag is set only for
-/// names from `ApiPassthrough`, because `SubjectAlternativeNames` has no member for it.
+/// If the names come from the CSR, the extension must be critical already, or the CSR is rejected, as on AWS.
+/// If they come from `ApiPassthrough` (`has_api_names`), the flag is set here, because
+/// `SubjectAlternativeNames` has no member for it.
 fn make_names_critical(extensions: &mut [Extension], has_api_names: bool) -> Result<()> {
     for names in extensions.iter_mut().filter(|extension| extension.oid == oid::SUBJECT_ALT_NAME) {
         if !names.critical && !has_api_names {

@@ -2,8 +2,8 @@
 //! (<https://docs.aws.amazon.com/privateca/latest/userguide/>).
 //!
 //! This crate has no private keys, no clock and no randomness, and does no I/O. An [`Issuer`] creates an
-//! [`Unsigned`] object, the caller has a cluster sign that object, and [`Unsigned::finish`] attaches the
-//! signature. All times are seconds since 1970.
+//! [`Unsigned`] object, the caller signs that object with the CA's key in an HSM cluster, and
+//! [`Unsigned::finish`] attaches the signature. All times are seconds since 1970.
 
 #![forbid(unsafe_code)]
 

@@ -8,16 +8,21 @@ use crate::usage::Purpose;
 use crate::validity::ValidityType;
 use crate::{KeyAlgorithm, SigningAlgorithm};
 
-static UP_TO_3: Text = Text::new(0, 3, None, "");
-static UP_TO_5: Text = Text::new(0, 5, None, "");
-static UP_TO_16: Text = Text::new(0, 16, None, "");
-static UP_TO_39: Text = Text::new(0, 39, None, "");
-static UP_TO_40: Text = Text::new(0, 40, None, "");
-static UP_TO_64: Text = Text::new(0, 64, None, "");
-static UP_TO_128: Text = Text::new(0, 128, None, "");
-static UP_TO_253: Text = Text::new(0, 253, None, "");
-static UP_TO_256: Text = Text::new(0, 256, None, "");
-static ATTRIBUTE: Text = Text::new(1, 256, None, "");
+/// Creates a constraint on a string's length alone. Without a pattern, no description is needed.
+const fn with_length(min: usize, max: usize) -> Text {
+    Text::new(min, max, None, "")
+}
+
+static UP_TO_3: Text = with_length(0, 3);
+static UP_TO_5: Text = with_length(0, 5);
+static UP_TO_16: Text = with_length(0, 16);
+static UP_TO_39: Text = with_length(0, 39);
+static UP_TO_40: Text = with_length(0, 40);
+static UP_TO_64: Text = with_length(0, 64);
+static UP_TO_128: Text = with_length(0, 128);
+static UP_TO_253: Text = with_length(0, 253);
+static UP_TO_256: Text = with_length(0, 256);
+static ATTRIBUTE_VALUE: Text = with_length(1, 256);
 static COUNTRY: Text = Text::new(2, 2, Some("[A-Za-z]{2}"), "two letters, such as US");
 static PRINTABLE: Text = Text::new(
     0,
@@ -79,7 +84,7 @@ const SUBJECT: Shape = Shape::Structure(&[
 
 const CUSTOM_ATTRIBUTE: Shape = Shape::Structure(&[
     required("ObjectIdentifier", Shape::Text(&OID)),
-    required("Value", Shape::Text(&ATTRIBUTE)),
+    required("Value", Shape::Text(&ATTRIBUTE_VALUE)),
 ]);
 
 const GENERAL_NAME: Shape = Shape::Structure(&[

@@ -41,7 +41,7 @@ static KEYWORDS: [(Oid, &str); 9] = [
 pub(crate) struct Name {
     /// The name's original encoding.
     pub(crate) encoded: Any,
-    /// The relative distinguished names, each of which is a non-empty set of attributes.
+    /// The relative distinguished names (RDNs), each of which is a non-empty set of attributes.
     rdns: Vec<Vec<AttributeTypeAndValue>>,
 }
 
@@ -78,8 +78,8 @@ impl Name {
     /// Returns a canonical form that ignores letter case, extra whitespace and ASN.1 string types (RFC 5280
     /// section 7.1).
     ///
-    /// The result starts with the canonical form of each of the name's ancestors in the directory tree, so a
-    /// name constraint can be checked as a prefix.
+    /// The RDNs are encoded in order, with length prefixes. A name is therefore within a directory subtree
+    /// exactly if its canonical form starts with the subtree's, which is how name constraints are checked.
     pub(crate) fn comparable(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         for rdn in &self.rdns {
@@ -124,7 +124,7 @@ pub(crate) enum AlternativeName {
     Uri(String),
     /// An IPv4 address of 4 bytes, or an IPv6 address of 16 bytes.
     Ip(Vec<u8>),
-    /// A form to which name constraints aren't applied.
+    /// Any other form, to which this crate applies no name constraints.
     Other,
 }
 
@@ -187,13 +187,13 @@ fn is_corrupt_string(value: &Any) -> bool {
 fn canonical_attribute(attribute: &AttributeTypeAndValue) -> [Vec<u8>; 2] {
     let value = match decode_string(&attribute.value) {
         Some(text) => text.to_lowercase().split_whitespace().collect::<Vec<_>>().join(" ").into_bytes(),
-        // The byte 0xff never occurs in UTF-8, so this value can't equal a string.
+        // Prefix any other value with 0xff, which never occurs in UTF-8, so that it can't equal a string.
         None => [vec![0xff], attribute.value.to_der().unwrap_or_default()].concat(),
     };
     [attribute.oid.0.to_vec(), value]
 }
 
-/// Writes `KEYWORD=text`. An attribute without a keyword or a string value is written as `OID=#hex` instead.
+/// Writes `KEYWORD=text`, or `OID=#hex` if the attribute has no keyword or its value isn't a string.
 fn write_attribute(attribute: &AttributeTypeAndValue, out: &mut fmt::Formatter<'_>) -> fmt::Result {
     if let Some((_, keyword)) = KEYWORDS.iter().find(|(oid, _)| *oid == attribute.oid)
         && let Some(text) = decode_string(&attribute.value)

@@ -17,7 +17,13 @@ use crate::{Chain, Issuer, Result, Revoked, Serial, Unsigned, oid};
 /// The hash algorithms with which a request can identify an issuer.
 const HASHES: [Hash; 4] = [Hash::Sha1, Hash::Sha256, Hash::Sha384, Hash::Sha512];
 
-/// An OCSP request, reduced to the certificate that it identifies. Equal requests can share a response.
+/// The encoded value of the version `v1`, the only version of OCSP.
+const OCSP_VERSION_1: u8 = 0;
+/// The OCSPResponseStatus `successful`.
+const STATUS_SUCCESSFUL: u8 = 0;
+
+/// An OCSP request, reduced to the certificate that it identifies. Equal requests can share a cached
+/// response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OcspRequest(CertId);
 
@@ -109,9 +115,9 @@ impl OcspRequest {
         let content = OcspRequestMessage::from_der(der).ok()?.tbs_request;
         let [Request { cert_id, .. }] = content.request_list.try_into().ok()?;
 
-        // A response must repeat the hash algorithm's parameters. If arbitrary parameters were accepted, a
-        // client could force a new signature with each new value.
-        if content.version != 0 || !cert_id.algorithm.has_no_parameters() {
+        // Reject parameters on the hash algorithm. A response must repeat them, so a client could bypass
+        // the response cache and force a new signature with each new value.
+        if content.version != OCSP_VERSION_1 || !cert_id.algorithm.has_no_parameters() {
             return None;
         }
         Some(Self(cert_id))
@@ -122,8 +128,8 @@ impl OcspRequest {
         self.0.key_hash.as_bytes()
     }
 
-    /// Returns the certificate's serial number, or `None` if the number is outside the range that CAs here
-    /// issue.
+    /// Returns the certificate's serial number, or `None` if the number is negative or needs more than 128
+    /// bits. No CA here issues such numbers.
     pub fn serial(&self) -> Option<Serial> {
         Serial::from_integer(&self.0.serial)
     }
@@ -148,13 +154,14 @@ impl StdHash for OcspRequest {
 impl OcspResponseStatus {
     /// Returns the DER of an OCSPResponse with this status.
     pub fn der(self) -> Vec<u8> {
-        // SEQUENCE { ENUMERATED status }
+        // The DER of `SEQUENCE { ENUMERATED status }`: the tag and the length of each, and then the status.
         vec![0x30, 3, 0x0a, 1, self as u8]
     }
 }
 
 impl Issuer<'_> {
-    /// Creates the response for a certificate that the CA has issued, ready to be signed.
+    /// Creates the response for a certificate that the CA has issued, ready to be signed. The status is
+    /// `good` if `revoked` is `None`.
     ///
     /// The response includes no certificates. The client already has the issuer's certificate, and Go's OCSP
     /// library treats an included certificate as that of a delegated responder.
@@ -209,5 +216,5 @@ pub fn key_hashes(public_key_info: &[u8]) -> Vec<Vec<u8>> {
 /// Wraps the DER of a signed BasicOCSPResponse in an OCSPResponse with the status `successful`.
 pub(crate) fn successful_response(basic: Vec<u8>) -> der::Result<Vec<u8>> {
     let response_bytes = ResponseBytes { response_type: oid::OCSP_BASIC, response: OctetString::new(basic)? };
-    OcspResponse { status: Any::new(Tag::Enumerated, [0])?, response_bytes }.to_der()
+    OcspResponse { status: Any::new(Tag::Enumerated, [STATUS_SUCCESSFUL])?, response_bytes }.to_der()
 }

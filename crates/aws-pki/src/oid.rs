@@ -1,7 +1,7 @@
 //! Object identifiers of any size, and the identifiers that this crate uses.
 //!
-//! The `der` crate's type is limited to 32-bit arcs, and doesn't cover the identifiers under 2.999.
-//! Certificates can contain both those identifiers and the 128-bit UUID arcs under 2.25.
+//! The `der` crate's type isn't used, because certificates can contain identifiers that it can't represent:
+//! those under 2.999, and those with arcs beyond 32 bits, such as the UUIDs under 2.25.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -11,7 +11,8 @@ use strongroom_aws::quoted;
 
 use crate::{PkiError, Result};
 
-/// The maximum length of an identifier, in bytes. The limit exists because formatting takes quadratic time.
+/// The maximum length of an identifier in bytes, both encoded and in dotted form. The limit exists because
+/// formatting takes quadratic time.
 const MAX_OID_LEN: usize = 128;
 
 /// An object identifier, stored as the content bytes of its DER encoding.
@@ -36,7 +37,7 @@ pub(crate) const PSS: Oid = known!("1.2.840.113549.1.1.10");
 // Attributes (RFC 2985, RFC 4519).
 pub(crate) const EMAIL_ADDRESS: Oid = known!("1.2.840.113549.1.9.1");
 pub(crate) const EXTENSION_REQUEST: Oid = known!("1.2.840.113549.1.9.14");
-/// Microsoft's older attribute with the same content, `szOID_CERT_EXTENSIONS`.
+/// Microsoft's older equivalent of [`EXTENSION_REQUEST`], `szOID_CERT_EXTENSIONS`.
 pub(crate) const MICROSOFT_EXTENSION_REQUEST: Oid = known!("1.3.6.1.4.1.311.2.1.14");
 pub(crate) const DOMAIN_COMPONENT: Oid = known!("0.9.2342.19200300.100.1.25");
 pub(crate) const COMMON_NAME: Oid = known!("2.5.4.3");
@@ -73,7 +74,7 @@ pub(crate) const OCSP: Oid = known!("1.3.6.1.5.5.7.48.1");
 pub(crate) const OCSP_BASIC: Oid = known!("1.3.6.1.5.5.7.48.1.1");
 
 impl Oid {
-    /// Parses the dotted form of an identifier. `member` is the request member that an error names.
+    /// Parses the dotted form of an identifier. `member` is its path in the request, for error messages.
     pub(crate) fn read(text: &str, member: &str) -> Result<Self> {
         Self::parse(text).ok_or_else(|| {
             PkiError::InvalidArgs(format!(
@@ -123,8 +124,8 @@ impl<'a> DecodeValue<'a> for Oid {
         let oid = Self(reader.read_slice(header.length())?.to_vec().into());
         let is_complete = oid.0.last().is_some_and(|last| *last < 0x80);
 
-        // Leading zeros would give one identifier two encodings. A CSR could then use the second encoding to
-        // pass through an extension that the template is supposed to control.
+        // Reject leading zeros, which would give one identifier two encodings. A CSR could use the second
+        // encoding to pass through an extension that the certificate template is supposed to control.
         let has_leading_zeros = oid.arcs().any(|arc| arc.starts_with(&[0x80]));
         if oid.0.len() > MAX_OID_LEN || !is_complete || has_leading_zeros {
             return Err(reader.error(Self::TAG.value_error()));
@@ -148,7 +149,8 @@ impl fmt::Display for Oid {
         for (index, arc) in self.arcs().enumerate() {
             let number = decimal(arc.iter().map(|byte| byte & 0x7f), 128);
 
-            // The first number encodes two arcs (X.690 section 8.19.4).
+            // The first number is 40 times the first arc, which is at most 2, plus the second arc (X.690
+            // section 8.19.4).
             match number.parse::<u128>() {
                 Ok(both @ ..80) if index == 0 => write!(out, "{}.{}", both / 40, both % 40)?,
                 Ok(both) if index == 0 => write!(out, "2.{}", both - 80)?,

@@ -19,8 +19,8 @@ const EXTENSIONS: &str = "ApiPassthrough.Extensions";
 /// The policy qualifier for a certification practice statement (`id-qt-cps`).
 const CPS_QUALIFIER: Oid = oid::known!("1.3.6.1.5.5.7.2.1");
 
-/// The subject and the extensions that a call supplies. They are used only if the template allows API
-/// passthrough.
+/// The subject and the extensions that a call supplies. They are used only if the certificate's
+/// [`Template`](crate::Template) allows API passthrough.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ApiPassthrough {
@@ -111,14 +111,14 @@ impl ApiPassthrough {
 }
 
 impl Extensions {
-    /// Encodes the extensions that have their own member, which are all but `CustomExtensions`.
+    /// Encodes all extensions except those in `CustomExtensions`.
     fn encode_standard(&self) -> Result<Vec<Extension>> {
         let mut extensions = Vec::new();
 
         let names =
             encode_list(&self.subject_alternative_names, "SubjectAlternativeNames", GeneralName::encode)?;
         if !names.is_empty() {
-            extensions.push(Extension::new(oid::SUBJECT_ALT_NAME, false, &names)?);
+            extensions.push(Extension::non_critical(oid::SUBJECT_ALT_NAME, &names)?);
         }
 
         if let Some(key_usage) = &self.key_usage {
@@ -127,8 +127,8 @@ impl Extensions {
 
         let purposes = encode_list(&self.extended_key_usage, "ExtendedKeyUsage", ExtendedKeyUsage::oid)?;
         if !purposes.is_empty() {
-            // Clients accept time stamps only from a certificate in which this extension is critical (RFC
-            // 3161 section 2.3).
+            // Make the extension critical if time stamping is the only purpose. Clients accept time stamps
+            // only from such a certificate (RFC 3161 section 2.3).
             let is_critical = purposes == [Purpose::TimeStamping.oid()];
             extensions.push(Extension::new(oid::EXTENDED_KEY_USAGE, is_critical, &purposes)?);
         }
@@ -136,7 +136,7 @@ impl Extensions {
         let policies = encode_list(&self.certificate_policies, "CertificatePolicies", Policy::encode)?;
         check_unique_policies(&policies)?;
         if !policies.is_empty() {
-            extensions.push(Extension::new(oid::CERTIFICATE_POLICIES, false, &policies)?);
+            extensions.push(Extension::non_critical(oid::CERTIFICATE_POLICIES, &policies)?);
         }
         Ok(extensions)
     }
@@ -200,8 +200,8 @@ fn check_unique_policies(policies: &[PolicyInformation]) -> Result<()> {
     Ok(())
 }
 
-/// Encodes each entry of the list `Extensions.{name}`. `encode` also receives the entry's path, for its
-/// errors.
+/// Encodes each entry of the list `Extensions.{name}`. The second argument of `encode` is the entry's path in
+/// the request, for error messages.
 fn encode_list<T, U>(list: &[T], name: &str, encode: impl Fn(&T, &str) -> Result<U>) -> Result<Vec<U>> {
     list.iter()
         .enumerate()

@@ -10,7 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 pub struct Serial(pub [u8; 16]);
 
 impl Serial {
-    /// Parses hexadecimal digits in either case, with or without colons and leading zeros.
+    /// Parses hexadecimal digits in upper or lower case, with or without colons and leading zeros. Returns
+    /// `None` if there are no digits, if a character is invalid, or if the number exceeds 128 bits.
     pub fn read(text: &str) -> Option<Self> {
         if text.chars().all(|character| character == ':') {
             return None;
@@ -35,6 +36,7 @@ impl Serial {
 
     /// Converts an ASN.1 INTEGER. Returns `None` if the number is negative or needs more than 128 bits.
     pub(crate) fn from_integer(integer: &Int) -> Option<Self> {
+        // A set top bit means a negative number. A leading zero byte only keeps a number positive.
         let bytes = match integer.as_bytes() {
             [0x80..=0xff, ..] => return None,
             [0, rest @ ..] | rest => rest,

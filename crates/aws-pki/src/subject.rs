@@ -1,4 +1,6 @@
-//! Encodes the API's name structures, `ASN1Subject` and `GeneralName`, as DER.
+//! Encodes the Private CA API's name structures, `ASN1Subject` and `GeneralName`, as DER.
+//!
+//! Throughout this file, `member` is a value's path in the request, which is used in error messages.
 
 use std::net::IpAddr;
 
@@ -84,8 +86,7 @@ struct EdiPartyName {
 }
 
 impl Subject {
-    /// Encodes the subject. Empty strings count as absent, so the resulting name can be empty. `member` is
-    /// the request member that an error names.
+    /// Encodes the subject. Empty strings count as absent, so the resulting name can be empty.
     pub(crate) fn name(&self, member: &str) -> Result<Name> {
         let mut rdns = Vec::new();
         for (oid, value) in self.standard_attributes() {
@@ -110,7 +111,7 @@ impl Subject {
         Ok(Name::read(Any::encode_from(&rdns)?)?)
     }
 
-    /// Returns the attributes that have their own member, in the order in which AWS puts them into
+    /// Returns the attributes other than `CustomAttributes`, in the order in which AWS puts them into
     /// certificates (<https://docs.aws.amazon.com/privateca/latest/userguide/PCACertInstall.html>).
     fn standard_attributes(&self) -> [(Oid, &Option<String>); 14] {
         [
@@ -144,7 +145,7 @@ impl Subject {
 }
 
 impl GeneralName {
-    /// Encodes the one form of name that is set. `member` is the request member that an error names.
+    /// Encodes the name. Fails unless exactly one of its forms is set.
     pub(crate) fn encode(&self, member: &str) -> Result<Any> {
         let path = |form: &str| format!("{member}.{form}");
         let forms = [
@@ -177,6 +178,7 @@ impl OtherName {
             oid: Oid::read(&self.type_id, member)?,
             value: wrapped(constructed(0), &self.value)?,
         };
+        // The tag is implicit, so it replaces the tag of the SEQUENCE instead of wrapping it.
         Ok(Any::new(names::OTHER_NAME, Any::encode_from(&name)?.value())?)
     }
 }

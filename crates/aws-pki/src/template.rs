@@ -1,5 +1,8 @@
 //! The certificate templates of AWS Private CA
 //! (<https://docs.aws.amazon.com/privateca/latest/userguide/template-definitions.html>).
+//!
+//! A template fixes some extensions of a certificate. Other extensions can be *passed through*, which means
+//! copied from the CSR or from the request's `ApiPassthrough` member, if the template's variety allows it.
 
 use std::fmt;
 
@@ -45,13 +48,13 @@ enum Variety {
 }
 
 // The key usages, path lengths and varieties that several rows of `FAMILIES` share.
-const TLS: &[KeyUsages] = &[DigitalSignature, KeyEncipherment];
-const ISSUING: &[KeyUsages] = &[DigitalSignature, KeyCertSign, CRLSign];
+const TLS_USAGES: &[KeyUsages] = &[DigitalSignature, KeyEncipherment];
+const CA_USAGES: &[KeyUsages] = &[DigitalSignature, KeyCertSign, CRLSign];
 const NO_LENGTH: &[Option<u8>] = &[None];
-const LENGTHS: &[Option<u8>] = &[Some(0), Some(1), Some(2), Some(3)];
+const LENGTHS_0_TO_3: &[Option<u8>] = &[Some(0), Some(1), Some(2), Some(3)];
 const ANY_LENGTH: &[Option<u8>] = &[None, Some(0), Some(1), Some(2), Some(3)];
-const ALL: &[Variety] = &[Base, Csr, Api, ApiAndCsr];
-const PASSING: &[Variety] = &[Csr, Api, ApiAndCsr];
+const ALL_VARIETIES: &[Variety] = &[Base, Csr, Api, ApiAndCsr];
+const PASSTHROUGH: &[Variety] = &[Csr, Api, ApiAndCsr];
 
 macro_rules! families {
     ($($name:literal: $role:expr, $key_usages:expr, $purposes:expr, $path_lengths:expr, $varieties:expr;)+) => {
@@ -68,16 +71,16 @@ macro_rules! families {
 
 /// All templates. The columns are: name, role, key usages, extended key usages, path lengths and varieties.
 static FAMILIES: &[Family] = families! {
-    "EndEntityCertificate": Leaf, TLS, &[ServerAuth, ClientAuth], NO_LENGTH, ALL;
-    "EndEntityClientAuthCertificate": Leaf, TLS, &[ClientAuth], NO_LENGTH, ALL;
-    "EndEntityServerAuthCertificate": Leaf, TLS, &[ServerAuth], NO_LENGTH, ALL;
-    "CodeSigningCertificate": Leaf, &[DigitalSignature], &[CodeSigning], NO_LENGTH, ALL;
-    "OCSPSigningCertificate": Leaf, &[DigitalSignature], &[OcspSigning], NO_LENGTH, ALL;
-    "BlankEndEntityCertificate": Leaf, &[], &[], NO_LENGTH, PASSING;
-    "BlankEndEntityCertificate_CriticalBasicConstraints": CriticalLeaf, &[], &[], NO_LENGTH, PASSING;
-    "SubordinateCACertificate": Subordinate, ISSUING, &[], LENGTHS, ALL;
-    "BlankSubordinateCACertificate": Subordinate, &[], &[], LENGTHS, PASSING;
-    "RootCACertificate": Root, ISSUING, &[], NO_LENGTH, &[Base, Api];
+    "EndEntityCertificate": Leaf, TLS_USAGES, &[ServerAuth, ClientAuth], NO_LENGTH, ALL_VARIETIES;
+    "EndEntityClientAuthCertificate": Leaf, TLS_USAGES, &[ClientAuth], NO_LENGTH, ALL_VARIETIES;
+    "EndEntityServerAuthCertificate": Leaf, TLS_USAGES, &[ServerAuth], NO_LENGTH, ALL_VARIETIES;
+    "CodeSigningCertificate": Leaf, &[DigitalSignature], &[CodeSigning], NO_LENGTH, ALL_VARIETIES;
+    "OCSPSigningCertificate": Leaf, &[DigitalSignature], &[OcspSigning], NO_LENGTH, ALL_VARIETIES;
+    "BlankEndEntityCertificate": Leaf, &[], &[], NO_LENGTH, PASSTHROUGH;
+    "BlankEndEntityCertificate_CriticalBasicConstraints": CriticalLeaf, &[], &[], NO_LENGTH, PASSTHROUGH;
+    "SubordinateCACertificate": Subordinate, CA_USAGES, &[], LENGTHS_0_TO_3, ALL_VARIETIES;
+    "BlankSubordinateCACertificate": Subordinate, &[], &[], LENGTHS_0_TO_3, PASSTHROUGH;
+    "RootCACertificate": Root, CA_USAGES, &[], NO_LENGTH, &[Base, Api];
     "BlankRootCACertificate": Root, &[], &[], ANY_LENGTH, &[Api];
 };
 
@@ -92,8 +95,8 @@ const FOR_OTHER_ACCOUNTS: [&str; 6] = [
     "SubordinateCACertificate_PathLen0",
 ];
 
-/// A certificate template, which fixes some extensions and says where the other extensions may come from. The
-/// default template is `EndEntityCertificate`.
+/// A certificate template: one family, with one of its path lengths and one of its varieties. The default
+/// template is `EndEntityCertificate`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Template {
     pub(crate) family: &'static Family,
@@ -139,10 +142,12 @@ impl Template {
         matches!(self.family.role, Root | Subordinate)
     }
 
+    /// Returns whether the subject and the extensions in `ApiPassthrough` are used.
     pub(crate) fn passes_api(self) -> bool {
         matches!(self.variety, Api | ApiAndCsr)
     }
 
+    /// Returns whether the CSR's extensions are copied to the certificate.
     pub(crate) fn passes_csr(self) -> bool {
         matches!(self.variety, Csr | ApiAndCsr)
     }
@@ -156,8 +161,9 @@ impl Template {
     ///
     /// A root can't be revoked, so root templates normally exclude the extension. AWS's blank root templates
     /// allow it, because mobile driver's licenses (ISO/IEC 18013-5) require it.
-    pub(crate) fn can_name_crl(self) -> bool {
-        !self.is_root() || self.family.key_usages.is_empty()
+    pub(crate) fn allows_crl_distribution_points(self) -> bool {
+        let is_blank = self.family.key_usages.is_empty();
+        !self.is_root() || is_blank
     }
 }
 

@@ -1,5 +1,5 @@
-//! The step between building an object and signing it: what the cluster must sign, and how the signature is
-//! attached.
+//! The step between building an object and signing it: what the HSM cluster with the CA's key must sign, and
+//! how the signature is attached.
 
 use der::asn1::BitStringRef;
 use der::{AnyRef, Decode, Encode};
@@ -18,19 +18,20 @@ use crate::{PkiError, Result, ocsp};
 pub struct Unsigned {
     content: Vec<u8>,
     signing: Signing,
-    /// The digest of the content, or for ML-DSA the message representative mu.
+    /// The digest of the content. For ML-DSA, the message representative mu, which hashes the public key too.
     representative: Vec<u8>,
     is_ocsp: bool,
 }
 
-/// The input of a signing request to a cluster. The data is short even for a large CRL.
+/// The input of a signing request to a cluster. It contains only a hash, so it's short even for a large CRL.
 #[derive(Debug, Clone)]
 pub struct ToSign {
     /// The PKCS#11 mechanism to sign with.
     pub mechanism: Mechanism,
     /// A digest, or for ML-DSA the message representative mu.
     pub data: Vec<u8>,
-    /// Whether `data` is already a digest, so that the mechanism must skip its own hashing.
+    /// Whether `data` is a digest, so that the mechanism must skip its own hashing. This is `false` for
+    /// ML-DSA, whose mechanism takes mu as its ordinary input.
     pub digested: bool,
 }
 
@@ -65,6 +66,7 @@ impl Unsigned {
     /// # Errors
     /// Returns [`PkiError::Internal`] if the signature is malformed.
     pub fn finish(self, signature: &[u8]) -> Result<Vec<u8>> {
+        // PKCS#11 returns an ECDSA signature as two concatenated numbers, but X.509 needs a DER sequence.
         let signature = match self.signing.digest {
             Some((Scheme::Ecdsa, _)) => ecdsa_der(signature).ok_or_else(|| {
                 PkiError::Internal("The cluster returned a malformed signature.".to_owned())
@@ -84,8 +86,11 @@ impl Unsigned {
 
 /// Computes the message representative of ML-DSA for an empty context (FIPS 204, algorithms 2 and 7).
 fn ml_dsa_mu(message: &[u8], signer: &SubjectPublicKeyInfo) -> [u8; 64] {
+    /// The domain separator for signing without pre-hashing, and the length of the empty context.
+    const MESSAGE_PREFIX: [u8; 2] = [0, 0];
+
     let key_hash = shake256(&[signer.key.raw_bytes()]);
-    shake256(&[&key_hash, &[0, 0], message])
+    shake256(&[&key_hash, &MESSAGE_PREFIX, message])
 }
 
 fn shake256(parts: &[&[u8]]) -> [u8; 64] {

@@ -83,5 +83,5 @@ impl KeyUsage {
 /// Creates a critical KeyUsage extension.
 pub(crate) fn key_usage(usages: &[KeyUsages]) -> der::Result<Extension> {
     let flags = usages.iter().fold(FlagSet::<KeyUsages>::default(), |flags, usage| flags | *usage);
-    Extension::new(oid::KEY_USAGE, true, &flags)
+    Extension::critical(oid::KEY_USAGE, &flags)
 }

@@ -8,17 +8,19 @@ use crate::asn1::date;
 use crate::{Order, PkiError, Result};
 
 /// The last second of the year 9999, which is the latest time that a certificate can contain.
-const MAX_TIME: i64 = 253_402_300_799;
-/// How many seconds before its issue a certificate becomes valid by default, for clients whose clocks are
-/// slow.
-const BACKDATING: i64 = 3600;
+const MAX_TIME_SECONDS: i64 = 253_402_300_799;
+/// By default, a certificate's validity starts this long before it's issued, so that clients with slow clocks
+/// accept it.
+const BACKDATING_SECONDS: i64 = 3600;
 /// The maximum lifetime of a certificate from a CA in short-lived mode, in seconds.
-const MAX_SHORT_LIFETIME: i64 = 7 * DAY;
+const MAX_SHORT_LIFETIME_SECONDS: i64 = 7 * DAY;
 
 choices! {
     /// How the `Value` of a [`Validity`] is interpreted.
     ValidityType {
+        /// A date and time, as the digits `YYYYMMDDHHMMSS` or `YYMMDDHHMMSS`.
         EndDate = "END_DATE",
+        /// Seconds since 1970.
         Absolute = "ABSOLUTE",
         Days = "DAYS",
         Months = "MONTHS",
@@ -26,7 +28,7 @@ choices! {
     }
 }
 
-/// A point in time, given either absolutely or as a span after the certificate's issue.
+/// A point in time, given either absolutely or as a span from the time when the certificate is issued.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Validity {
@@ -35,15 +37,23 @@ pub struct Validity {
     unit: ValidityType,
 }
 
-/// Returns the first and the last second of a new certificate's validity.
+/// The first and the last second in which a certificate is valid, in seconds since 1970.
+pub(crate) struct Period {
+    pub(crate) not_before: i64,
+    pub(crate) not_after: i64,
+}
+
+/// Computes and checks the validity period of a new certificate.
 ///
 /// `issuer_end` is the last second of the issuer's certificate. It's `None` for a root's own certificate,
 /// whose lifetime has no limit.
-pub(crate) fn period(order: &Order<'_>, issuer_end: Option<i64>) -> Result<(i64, i64)> {
+pub(crate) fn period(order: &Order<'_>, issuer_end: Option<i64>) -> Result<Period> {
     let end = order.validity.resolve(order.now, "Validity")?;
     check_end(end, order, issuer_end)?;
 
-    let Some(not_before) = order.not_before else { return Ok((order.now.saturating_sub(BACKDATING), end)) };
+    let Some(not_before) = order.not_before else {
+        return Ok(Period { not_before: order.now.saturating_sub(BACKDATING_SECONDS), not_after: end });
+    };
     if not_before.unit != ValidityType::Absolute {
         return Err(PkiError::Validation(format!(
             "ValidityNotBefore.Type must be ABSOLUTE, and is {}: give the time in seconds since 1970.",
@@ -59,7 +69,7 @@ pub(crate) fn period(order: &Order<'_>, issuer_end: Option<i64>) -> Result<(i64,
             date(end)
         )));
     }
-    Ok((start, end))
+    Ok(Period { not_before: start, not_after: end })
 }
 
 /// Checks that a certificate ends in the future, and within the limits that its issuer imposes.
@@ -77,7 +87,7 @@ fn check_end(end: i64, order: &Order<'_>, issuer_end: Option<i64>) -> Result<()>
         );
         return Err(invalid_end(end, &problem));
     }
-    if order.is_short_lived && end > order.now.saturating_add(MAX_SHORT_LIFETIME) {
+    if order.is_short_lived && end > order.now.saturating_add(MAX_SHORT_LIFETIME_SECONDS) {
         return Err(invalid_end(
             end,
             "but the CA's UsageMode is SHORT_LIVED_CERTIFICATE: choose at most 7 days",
@@ -91,7 +101,7 @@ fn invalid_end(end: i64, problem: &str) -> PkiError {
 }
 
 impl Validity {
-    /// Returns the time in seconds since 1970. `member` is the request member that an error names.
+    /// Returns the time in seconds since 1970. `member` is the request member, for error messages.
     fn resolve(&self, now: i64, member: &str) -> Result<i64> {
         let Self { value, unit } = *self;
         let time = match unit {
@@ -106,7 +116,7 @@ impl Validity {
             ValidityType::Years => value.checked_mul(12).and_then(|months| add_months(now, months)),
         };
 
-        if let Some(time @ ..=MAX_TIME) = time {
+        if let Some(time @ ..=MAX_TIME_SECONDS) = time {
             return Ok(time);
         }
         let hint =
@@ -120,6 +130,8 @@ impl Validity {
 /// Converts a number with the digits `YYYYMMDDHHMMSS` (GeneralizedTime) or `YYMMDDHHMMSS` (UTCTime) to
 /// seconds since 1970. The short form can have fewer than 12 digits, because a number has no leading zeros.
 fn parse_end_date(digits: i64) -> Option<i64> {
+    // The year is what precedes the five pairs `MMDDHHMMSS`. A two-digit year is read as in RFC 5280 section
+    // 4.1.2.5.1.
     let year = match u16::try_from(digits / 100_i64.pow(5)).ok()? {
         year @ 0..50 => 2000 + year,
         year @ 50..100 => 1900 + year,

@@ -10,7 +10,13 @@ use crate::algorithms::hash_from_oid;
 use crate::asn1::{AlgorithmIdentifier, RsassaPssParams, Signed, SubjectPublicKeyInfo};
 use crate::oid::{self, Oid};
 
-/// Why a signature isn't accepted. The message completes a sentence whose subject is the signed object.
+/// The salt length of PSS parameters that don't specify one (RFC 4055 section 3.1).
+const DEFAULT_SALT_LEN: u32 = 20;
+/// The only trailer field that PSS parameters may have (RFC 4055 section 3.1).
+const TRAILER_FIELD_BC: u8 = 1;
+
+/// Why a signature isn't accepted. The message has no subject, because the caller prefixes it with the name
+/// of the signed object.
 #[derive(Debug, Error)]
 pub(crate) enum SignatureError {
     #[error(
@@ -40,6 +46,7 @@ pub(crate) fn verify_signature(
         Some(Scheme::Pkcs1) => *key_algorithm == oid::RSA,
         Some(Scheme::Pss) => [oid::RSA, oid::PSS].contains(key_algorithm),
         Some(Scheme::Ecdsa) => *key_algorithm == oid::EC,
+        // EdDSA, ML-DSA and SLH-DSA use the same identifier for a key and for its signatures.
         None => *key_algorithm == signed.algorithm.oid,
     };
     if !is_matching_key_type {
@@ -48,6 +55,7 @@ pub(crate) fn verify_signature(
 
     let signature = signed.signature.as_bytes().ok_or(SignatureError::Mismatch)?;
     let key = load_key(signer).map_err(SignatureError::UnusableKey)?;
+    // X.509 encodes an ECDSA signature as a DER sequence, but `verify` takes two concatenated numbers.
     let signature = match &key {
         Key::EcPublic(key) => {
             ecdsa_numbers(signature, key.curve().bits).ok_or(SignatureError::Mismatch)?.to_vec()
@@ -73,8 +81,10 @@ fn load_key(info: &SubjectPublicKeyInfo) -> strongroom_model::Result<Key> {
     Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes)
 }
 
-/// Returns the mechanism that verifies a signature algorithm, and the algorithm's scheme if it signs a
-/// digest. SHA-1 is accepted, because AWS documents no minimum strength for CSRs and imported chains.
+/// Returns a signature algorithm's scheme, and the mechanism that verifies its signatures. The scheme is
+/// `None` for algorithms that sign the message itself rather than a digest.
+///
+/// SHA-1 is accepted, because AWS documents no minimum strength for CSRs and imported chains.
 fn mechanism_for(algorithm: &AlgorithmIdentifier) -> Option<(Option<Scheme>, Mechanism)> {
     if algorithm.oid == oid::PSS {
         let parameters = algorithm.parameters.as_ref()?.decode_as().ok()?;
@@ -88,11 +98,13 @@ fn mechanism_for(algorithm: &AlgorithmIdentifier) -> Option<(Option<Scheme>, Mec
         return Some((Some(known.scheme), Mechanism::plain(known.mechanism)));
     }
 
-    // The patterns are the DER of 1.3.101.N (RFC 8410) and of 2.16.840.1.101.3.4.3.N (RFC 9881, RFC 9909).
     let kind = match *algorithm.oid.0 {
-        [0x2b, 101, 112 | 113] => MechanismType::EDDSA,
-        [0x60, 0x86, 0x48, 1, 101, 3, 4, 3, 17..=19] => MechanismType::ML_DSA,
-        [0x60, 0x86, 0x48, 1, 101, 3, 4, 3, 20..=31] => MechanismType::SLH_DSA,
+        // Ed25519 and Ed448: 1.3.101.112 and .113 (RFC 8410).
+        [0x2b, 0x65, 112 | 113] => MechanismType::EDDSA,
+        // 2.16.840.1.101.3.4.3.17 to .19 (RFC 9881).
+        [0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x03, 17..=19] => MechanismType::ML_DSA,
+        // 2.16.840.1.101.3.4.3.20 to .31 (RFC 9909).
+        [0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x03, 20..=31] => MechanismType::SLH_DSA,
         _ => return None,
     };
     Some((None, Mechanism::plain(kind)))
@@ -100,7 +112,7 @@ fn mechanism_for(algorithm: &AlgorithmIdentifier) -> Option<(Option<Scheme>, Mec
 
 /// Converts PSS parameters to a mechanism. Absent parameters get the defaults of RFC 4055 section 3.1.
 fn pss_mechanism(parameters: &RsassaPssParams) -> Option<Mechanism> {
-    if parameters.trailer.is_some_and(|trailer| trailer != 1) {
+    if parameters.trailer.is_some_and(|trailer| trailer != TRAILER_FIELD_BC) {
         return None;
     }
 
@@ -117,5 +129,6 @@ fn pss_mechanism(parameters: &RsassaPssParams) -> Option<Mechanism> {
     };
 
     let kind = SignatureAlgorithm::find(Scheme::Pss, hash)?.mechanism;
-    Some(Mechanism { kind, params: Params::Pss { hash, mgf, salt: parameters.salt.unwrap_or(20) } })
+    let salt = parameters.salt.unwrap_or(DEFAULT_SALT_LEN);
+    Some(Mechanism { kind, params: Params::Pss { hash, mgf, salt } })
 }

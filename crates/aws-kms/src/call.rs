@@ -12,8 +12,8 @@ pub(crate) struct ApiCall<'a> {
     pub(crate) caller: &'a Caller,
     /// The name of the operation, such as `Encrypt`.
     pub(crate) operation: &'static str,
-    /// The request, already validated against the model. Policy conditions read its members, some of which
-    /// are secret.
+    /// The request, already validated against the API's model. It's kept as JSON because policy conditions
+    /// can read its members. Some members are secret.
     pub(crate) input: &'a Value,
     pub(crate) now: Timestamp,
     details: RefCell<EventDetails>,
@@ -22,7 +22,7 @@ pub(crate) struct ApiCall<'a> {
 /// The details that an operation collects for its CloudTrail event while it runs.
 #[derive(Debug, Default)]
 pub(crate) struct EventDetails {
-    /// The keys that the call accessed, in the order in which it found them.
+    /// The account, region and ID of each key that the call accessed, in the order of access.
     pub(crate) keys: Vec<KeyPlace>,
     /// The members of the event's `additionalEventData`.
     pub(crate) additional_data: Map<String, Value>,

@@ -11,10 +11,10 @@ use strongroom_crypto::x509::Certificate;
 use strongroom_model::{Blob, Error, hex};
 
 use crate::access::ResolvedKey;
-use crate::records::KeyCore;
+use crate::records::SharedProperties;
 use crate::{Kms, errors};
 
-/// The crypto user as which KMS logs in, both to its own cluster and to the clusters of custom key stores.
+/// The HSM user that KMS logs in as, both on its own cluster and on the clusters of custom key stores.
 pub const KMS_USER: &str = "kmsuser";
 
 /// The number of hexadecimal digits in the passwords that KMS chooses for [`KMS_USER`].
@@ -37,7 +37,7 @@ pub struct CustomerCluster {
     pub is_active: bool,
     /// The availability zones of the cluster's active HSMs.
     pub zones: Vec<String>,
-    /// The trust anchor with which the customer initialized the cluster, as PEM.
+    /// The CA certificate (trust anchor) with which the customer initialized the cluster, as PEM.
     pub anchor: Option<String>,
     /// The cluster's certificate, as PEM.
     pub certificate: Option<String>,
@@ -50,8 +50,8 @@ pub struct CustomerCluster {
 }
 
 impl CustomerCluster {
-    /// Returns the public key in the cluster's certificate. Clones of a cluster share this key, even after
-    /// their certificates are renewed, so it identifies a common backup history.
+    /// Returns the public key in the cluster's certificate. A cluster that is restored from a backup keeps
+    /// this key, even after its certificate is renewed. Equal keys therefore mean a common backup history.
     pub(crate) fn public_key(&self) -> Option<Vec<u8>> {
         let certificate = Certificate::from_pem(self.certificate.as_ref()?).ok()?;
         certificate.public_key_info().ok()
@@ -63,27 +63,27 @@ impl Kms {
     pub(crate) fn own_hsm(&self) -> Result<Arc<Hsm>, Exception> {
         self.own_cluster
             .get()
-            .map_err(|problem| errors::internal(format!("KMS's own cluster can't be used: {problem}.")))
+            .map_err(|error| errors::internal(format!("KMS's own cluster can't be used: {error}.")))
     }
 
     /// Returns the connection to the cluster that holds a key's material.
-    pub(crate) fn hsm_for(&self, core: &KeyCore) -> Result<Arc<Hsm>, Exception> {
-        match core.cloudhsm_store() {
+    pub(crate) fn hsm_for(&self, properties: &SharedProperties) -> Result<Arc<Hsm>, Exception> {
+        match properties.cloudhsm_store() {
             Some(store_id) => self.store_hsm(store_id),
             None => self.own_hsm(),
         }
     }
 }
 
-/// Returns the password of [`KMS_USER`] in KMS's own cluster. The password is derived from the sealing key,
-/// so it's the same on all machines and after a restore.
+/// Returns the password of [`KMS_USER`] in KMS's own cluster. The password is derived from `sealer`, the key
+/// that encrypts KMS's secrets, so it's the same on all machines and after a restore.
 pub(crate) fn own_cluster_password(sealer: &SealingKey) -> Blob {
     Blob::from(hex(&sealer.derive("kmsuser").to_bytes()[..PASSWORD_LEN / 2]).into_bytes())
 }
 
 /// Logs an error from the cluster that holds the material of `key`, and converts it to an API exception.
 pub(crate) fn hsm_exception(key: &ResolvedKey, error: Error) -> Exception {
-    let Some(store) = key.core.cloudhsm_store() else {
+    let Some(store) = key.properties.cloudhsm_store() else {
         return own_cluster_exception(error);
     };
 

@@ -1,4 +1,5 @@
-//! Constructors for the exceptions of the KMS API. Each function in the table takes the message.
+//! Constructors for the exceptions of the KMS API. Each row of `exceptions!` defines a function that takes
+//! the message, and returns the exception with the given name.
 
 use strongroom_aws::{Exception, exceptions};
 

@@ -1,11 +1,12 @@
-//! Reports from the records for the daemon's status and consistency checks: failed key stores, the logins of
-//! key stores, and the key material that the clusters must hold.
+//! Derives from KMS's records what the daemon needs for its status and its consistency checks: the key stores
+//! that failed to connect, the credentials of connected key stores, and the key material that the clusters
+//! must hold.
 
 use strongroom_aws::{KeyMaterial, KeyStoreLogin, MaterialVersion, ServiceProblem};
 use strongroom_model::KMS_CLUSTER;
 
 use crate::keys::material::material_name;
-use crate::records::{Backing, ConnectionState, KeyCore, KeyStore, RotationType};
+use crate::records::{Backing, ConnectionState, KeyStore, RotationType, SharedProperties};
 use crate::state::State;
 use crate::{KMS_USER, Kms};
 
@@ -15,8 +16,8 @@ impl Kms {
         self.records.read().stores.values().filter_map(|store| self.store_login(store)).collect()
     }
 
-    /// Returns `None` for an external key store, and for a key store that isn't connected or whose password
-    /// is being changed.
+    /// Returns the credentials for one key store. Returns `None` for an external key store, and for a key
+    /// store that isn't connected or whose password is being changed.
     fn store_login(&self, store: &KeyStore) -> Option<KeyStoreLogin> {
         let Backing::Cluster { id, password, next_password: None, .. } = &store.backing else { return None };
         if !store.is_connected() {
@@ -54,22 +55,22 @@ impl State {
             if key.record.deletion.is_some() {
                 continue;
             }
-            let Some(core) = self.cores.get(&place.id) else { continue };
-            let Some(cluster) = self.cluster_of(core) else { continue };
+            let Some(properties) = self.properties_by_id.get(&place.id) else { continue };
+            let Some(cluster) = self.cluster_of(properties) else { continue };
 
-            for (index, material) in core.materials.iter().enumerate() {
+            for (index, material) in properties.materials.iter().enumerate() {
                 let was_deleted = material.import.as_ref().is_some_and(|import| !import.is_there);
                 if was_deleted {
                     continue;
                 }
 
-                let name = material_name(place, core, material);
+                let name = material_name(place, properties, material);
                 expected.push(KeyMaterial {
                     arn: place.arn(),
                     cluster: cluster.to_owned(),
                     label: name.label,
                     id: name.id,
-                    version: material_version(core, index),
+                    version: material_version(properties, index),
                     is_imported: material.import.is_some(),
                 });
             }
@@ -79,21 +80,22 @@ impl State {
 
     /// Returns the name of the cluster that holds a key's material, or `None` if the key is in a CloudHSM key
     /// store that isn't connected.
-    fn cluster_of(&self, core: &KeyCore) -> Option<&str> {
-        match core.cloudhsm_store() {
+    fn cluster_of(&self, properties: &SharedProperties) -> Option<&str> {
+        match properties.cloudhsm_store() {
             Some(store_id) => self.stores.get(store_id).filter(|store| store.is_connected())?.cluster_id(),
             None => Some(KMS_CLUSTER),
         }
     }
 }
 
-/// Classifies `core.materials[index]` by its position among the key's rotations.
-fn material_version(core: &KeyCore, index: usize) -> MaterialVersion {
-    if core.current_material().is_none_or(|current| current.id == core.materials[index].id) {
+/// Classifies `properties.materials[index]`: whether it's the current material, and if not, whether an
+/// on-demand rotation has happened since it was added.
+fn material_version(properties: &SharedProperties, index: usize) -> MaterialVersion {
+    if properties.current_material().is_none_or(|current| current.id == properties.materials[index].id) {
         return MaterialVersion::Current;
     }
 
-    let later = &core.materials[index + 1..];
+    let later = &properties.materials[index + 1..];
     if later.iter().any(|material| material.rotated_by == Some(RotationType::OnDemand)) {
         return MaterialVersion::RotatedOnDemand;
     }

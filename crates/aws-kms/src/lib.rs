@@ -1,4 +1,5 @@
-//! The AWS KMS API. The records of keys, policies and grants are in a store; key material is in clusters.
+//! The AWS KMS API. Records of keys, policies and grants are kept in a database (the store), and key material
+//! is kept in HSM clusters.
 //!
 //! [`Kms`] implements the service. `model.rs` describes the input of each operation, and `service.rs` maps
 //! each operation to a method of [`Kms`]. The methods are grouped by subject:
@@ -78,7 +79,7 @@ pub struct Kms {
     clusters: Arc<dyn Clusters>,
     clock: Arc<dyn Clock>,
     config: KmsConfig,
-    /// The key that seals grant tokens, import tokens and the credentials of key stores.
+    /// The key that encrypts and authenticates grant tokens, import tokens and the credentials of key stores.
     sealer: SealingKey,
     /// The connection to KMS's own cluster.
     own_cluster: LazyHsm,
@@ -86,6 +87,7 @@ pub struct Kms {
     connections: Mutex<HashMap<String, Connection>>,
     proxy_clients: ProxyClients,
     trail: Arc<Trail>,
+    /// The latest use of each key, by the key's account, region and ID.
     last_uses: Mutex<HashMap<KeyPlace, LastUse>>,
     /// Held while imported or declared key material is stored or deleted, so that the records and the
     /// cluster agree on which material exists.
@@ -141,7 +143,7 @@ impl Kms {
     }
 
     /// Fails if this machine may have missed changes that other machines made to the records.
-    fn check_current(&self) -> Result<(), Exception> {
+    fn check_records_are_current(&self) -> Result<(), Exception> {
         self.records.check_current().map_err(|error| errors::dependency_timeout(format!("{error}.")))
     }
 

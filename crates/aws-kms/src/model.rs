@@ -18,7 +18,7 @@ texts! {
         19, 24, Some("cluster-[2-7a-zA-Z]{11,16}"),
         "cluster- and 11 to 16 of the characters 2-7, a-z and A-Z",
     );
-    ANCHOR = Text::new(1, 5000, None, "");
+    TRUST_ANCHOR = Text::new(1, 5000, None, "");
     STORE_PASSWORD = Text::new(7, 32, None, "").secret();
     XKS_ENDPOINT = Text::new(
         10, 128, Some("https://[a-zA-Z0-9.-]+"),
@@ -60,7 +60,7 @@ texts! {
     TAG_VALUE = Text::new(0, 256, None, "");
     REGION = Text::new(1, 32, Some("([a-z]+-){2,3}\\d+"), "a region, such as us-east-1");
     MARKER = Text::new(1, 1024, Some("[\\x20-\\u{FF}]*"), "the NextMarker of the previous page");
-    CONTEXT = Text::new(0, 8192, None, "");
+    CONTEXT_STRING = Text::new(0, 8192, None, "");
     MATERIAL_ID = Text::new(64, 64, Some("[a-f0-9]+"), "64 hexadecimal digits in lower case");
     MATERIAL_DESCRIPTION = Text::new(
         0, 256, Some("[a-zA-Z0-9:/_\\s.-]+"),
@@ -68,12 +68,15 @@ texts! {
     );
 }
 
+// In the shapes below, the two numbers are a minimum and a maximum: of the value for `Number`, of the length
+// for `Bytes`, and of the number of entries for `List`.
+
 /// The maximum number of entries in a list for which the published model has no limit.
 const MAX_LIST_ENTRIES: usize = 1000;
 
-const ENCRYPTION: Shape =
+const ENCRYPTION_ALGORITHM: Shape =
     Shape::Choice(&["SYMMETRIC_DEFAULT", "RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256", "SM2PKE"]);
-const SIGNING: Shape = Shape::Choice(&[
+const SIGNING_ALGORITHM: Shape = Shape::Choice(&[
     "RSASSA_PSS_SHA_256",
     "RSASSA_PSS_SHA_384",
     "RSASSA_PSS_SHA_512",
@@ -99,7 +102,7 @@ const KEY_SPECS: &[&str] = &{
     }
     specs
 };
-const MAC: Shape = Shape::Choice(&["HMAC_SHA_224", "HMAC_SHA_256", "HMAC_SHA_384", "HMAC_SHA_512"]);
+const MAC_ALGORITHM: Shape = Shape::Choice(&["HMAC_SHA_224", "HMAC_SHA_256", "HMAC_SHA_384", "HMAC_SHA_512"]);
 const MESSAGE_TYPE: Shape = Shape::Choice(&["RAW", "DIGEST", "EXTERNAL_MU", "PRE_HASH"]);
 const PAIR_SPEC: Shape = Shape::Choice(&[
     "RSA_2048",
@@ -123,9 +126,9 @@ const KEY: Member = required("KeyId", Shape::Text(&KEY_ID));
 const DRY_RUN: Member = optional("DryRun", Shape::Boolean);
 const GRANT_TOKEN_SHAPE: Shape = Shape::Text(&GRANT_TOKEN);
 const GRANT_TOKENS: Member = optional("GrantTokens", Shape::List(&GRANT_TOKEN_SHAPE, 0, 10));
-const ENCRYPTION_CONTEXT: Member = optional("EncryptionContext", Shape::Map(&CONTEXT));
+const ENCRYPTION_CONTEXT: Member = optional("EncryptionContext", Shape::Map(&CONTEXT_STRING));
 /// The page size. The API reference gives a lower maximum for most operations, but AWS enforces only the
-/// model's maximum.
+/// model's maximum, which is therefore the one used here.
 const LIMIT: Member = optional("Limit", Shape::Number(1, 1000));
 const PAGE_MARKER: Member = optional("Marker", Shape::Text(&MARKER));
 const PLAINTEXT: Shape = Shape::Bytes(1, 4096);
@@ -167,7 +170,7 @@ pub(crate) static DELETE_ALIAS: &[Member] = &[required("AliasName", Shape::Text(
 pub(crate) static CREATE_CUSTOM_KEY_STORE: &[Member] = &[
     required("CustomKeyStoreName", Shape::Text(&STORE_NAME)),
     optional("CloudHsmClusterId", Shape::Text(&CLUSTER_ID)),
-    optional("TrustAnchorCertificate", Shape::Text(&ANCHOR)),
+    optional("TrustAnchorCertificate", Shape::Text(&TRUST_ANCHOR)),
     optional("KeyStorePassword", Shape::Text(&STORE_PASSWORD)),
     optional("CustomKeyStoreType", Shape::Choice(&["AWS_CLOUDHSM", "EXTERNAL_KEY_STORE"])),
     optional("XksProxyUriEndpoint", Shape::Text(&XKS_ENDPOINT)),
@@ -185,12 +188,13 @@ pub(crate) static CREATE_GRANT: &[Member] = &[
     optional(
         "Constraints",
         Shape::Structure(&[
-            optional("EncryptionContextSubset", Shape::Map(&CONTEXT)),
-            optional("EncryptionContextEquals", Shape::Map(&CONTEXT)),
+            optional("EncryptionContextSubset", Shape::Map(&CONTEXT_STRING)),
+            optional("EncryptionContextEquals", Shape::Map(&CONTEXT_STRING)),
             optional("SourceArn", Shape::Text(&SOURCE_ARN)),
         ]),
     ),
     GRANT_TOKENS,
+    // A grant's name has the same limits as an alias.
     optional("Name", Shape::Text(&ALIAS)),
     DRY_RUN,
     optional("GranteeServicePrincipal", Shape::Text(&SERVICE_PRINCIPAL)),
@@ -221,7 +225,7 @@ pub(crate) static DECRYPT: &[Member] = &[
     ENCRYPTION_CONTEXT,
     GRANT_TOKENS,
     optional("KeyId", Shape::Text(&KEY_ID)),
-    optional("EncryptionAlgorithm", ENCRYPTION),
+    optional("EncryptionAlgorithm", ENCRYPTION_ALGORITHM),
     RECIPIENT,
     DRY_RUN,
     DRY_RUN_MODIFIERS,
@@ -251,7 +255,7 @@ pub(crate) static ENCRYPT: &[Member] = &[
     required("Plaintext", PLAINTEXT),
     ENCRYPTION_CONTEXT,
     GRANT_TOKENS,
-    optional("EncryptionAlgorithm", ENCRYPTION),
+    optional("EncryptionAlgorithm", ENCRYPTION_ALGORITHM),
     DRY_RUN,
 ];
 pub(crate) static GENERATE_DATA_KEY: &[Member] = &[
@@ -266,7 +270,7 @@ pub(crate) static GENERATE_DATA_KEY: &[Member] = &[
 pub(crate) static GENERATE_DATA_KEY_PAIR: &[Member] =
     &[ENCRYPTION_CONTEXT, KEY, required("KeyPairSpec", PAIR_SPEC), GRANT_TOKENS, RECIPIENT, DRY_RUN];
 pub(crate) static GENERATE_MAC: &[Member] =
-    &[required("Message", PLAINTEXT), KEY, required("MacAlgorithm", MAC), GRANT_TOKENS, DRY_RUN];
+    &[required("Message", PLAINTEXT), KEY, required("MacAlgorithm", MAC_ALGORITHM), GRANT_TOKENS, DRY_RUN];
 pub(crate) static GENERATE_RANDOM: &[Member] = &[
     optional("NumberOfBytes", Shape::Number(1, 1024)),
     optional("CustomKeyStoreId", Shape::Text(&STORE_ID)),
@@ -334,12 +338,12 @@ pub(crate) static PUT_KEY_POLICY: &[Member] = &[
 ];
 pub(crate) static RE_ENCRYPT: &[Member] = &[
     optional("CiphertextBlob", CIPHERTEXT),
-    optional("SourceEncryptionContext", Shape::Map(&CONTEXT)),
+    optional("SourceEncryptionContext", Shape::Map(&CONTEXT_STRING)),
     optional("SourceKeyId", Shape::Text(&KEY_ID)),
     required("DestinationKeyId", Shape::Text(&KEY_ID)),
-    optional("DestinationEncryptionContext", Shape::Map(&CONTEXT)),
-    optional("SourceEncryptionAlgorithm", ENCRYPTION),
-    optional("DestinationEncryptionAlgorithm", ENCRYPTION),
+    optional("DestinationEncryptionContext", Shape::Map(&CONTEXT_STRING)),
+    optional("SourceEncryptionAlgorithm", ENCRYPTION_ALGORITHM),
+    optional("DestinationEncryptionAlgorithm", ENCRYPTION_ALGORITHM),
     GRANT_TOKENS,
     DRY_RUN,
     DRY_RUN_MODIFIERS,
@@ -366,7 +370,7 @@ pub(crate) static SIGN: &[Member] = &[
     required("Message", PLAINTEXT),
     optional("MessageType", MESSAGE_TYPE),
     GRANT_TOKENS,
-    required("SigningAlgorithm", SIGNING),
+    required("SigningAlgorithm", SIGNING_ALGORITHM),
     DRY_RUN,
 ];
 pub(crate) static TAG_RESOURCE: &[Member] = &[KEY, required("Tags", TAGS)];
@@ -391,14 +395,14 @@ pub(crate) static VERIFY: &[Member] = &[
     required("Message", PLAINTEXT),
     optional("MessageType", MESSAGE_TYPE),
     required("Signature", CIPHERTEXT),
-    required("SigningAlgorithm", SIGNING),
+    required("SigningAlgorithm", SIGNING_ALGORITHM),
     GRANT_TOKENS,
     DRY_RUN,
 ];
 pub(crate) static VERIFY_MAC: &[Member] = &[
     required("Message", PLAINTEXT),
     KEY,
-    required("MacAlgorithm", MAC),
+    required("MacAlgorithm", MAC_ALGORITHM),
     required("Mac", CIPHERTEXT),
     GRANT_TOKENS,
     DRY_RUN,

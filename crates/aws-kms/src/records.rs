@@ -3,7 +3,9 @@
 //! Records are stored as JSON, so the names of their fields and variants are a stored format. A new field
 //! must be an `Option` or have a default, so that older records stay readable.
 //!
-//! A key has two records: a [`KeyRecord`] in each of its regions, and one [`KeyCore`] for all regions.
+//! A key has two kinds of record: a [`KeyRecord`] in each of its regions, and one [`SharedProperties`] record
+//! for all regions. A *place* ([`KeyPlace`], [`AliasPlace`]) identifies a key or an alias. A *sealed* value
+//! is encrypted and authenticated with KMS's sealing key.
 
 use std::collections::BTreeMap;
 
@@ -98,7 +100,7 @@ pub(crate) enum TransientState {
 
 /// The properties and the material that a key shares with its replicas in all regions.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct KeyCore {
+pub(crate) struct SharedProperties {
     pub(crate) id: String,
     pub(crate) account: AccountId,
     pub(crate) spec: KeySpec,
@@ -118,7 +120,7 @@ pub(crate) struct KeyCore {
     pub(crate) on_demand: u32,
 }
 
-impl KeyCore {
+impl SharedProperties {
     /// Returns a single-region key with the origin `AWS_KMS`, and without material.
     pub(crate) fn new(place: &KeyPlace, spec: KeySpec, usage: KeyUsage) -> Self {
         Self {
@@ -158,8 +160,8 @@ impl KeyCore {
         self.materials.iter().find(|material| material.is_pending())
     }
 
-    /// Returns whether the key has current material, and all its earlier material is present too. Only
-    /// imported material can be missing.
+    /// Returns whether the key has current material, and none of its current or earlier material is missing.
+    /// Only imported material can be missing.
     pub(crate) fn has_all_material(&self, now: Timestamp) -> bool {
         self.current_material().is_some()
             && self.materials.iter().all(|material| material.is_pending() || material.is_present(now))
@@ -192,7 +194,8 @@ impl Material {
         self.since.is_none()
     }
 
-    /// Returns whether the material can be used, which imported material can't after its deletion or expiry.
+    /// Returns whether the material can be used. Imported material can't once it has been deleted or has
+    /// expired.
     pub(crate) fn is_present(&self, now: Timestamp) -> bool {
         let Some(import) = &self.import else { return true };
         import.is_there && import.valid_to.is_none_or(|valid_to| now < valid_to)
@@ -205,6 +208,7 @@ pub(crate) struct Import {
     /// Whether the cluster has the material. It's `false` after the material was deleted, whether by a caller
     /// or because it had expired.
     pub(crate) is_there: bool,
+    /// When the material expires. It's `None` if the material never does.
     pub(crate) valid_to: Option<Timestamp>,
     pub(crate) description: String,
 }
@@ -214,6 +218,7 @@ pub(crate) struct Import {
 pub(crate) struct Rotation {
     /// The length of the rotation period.
     pub(crate) days: u32,
+    /// The time of the next rotation.
     pub(crate) next: Timestamp,
 }
 
@@ -284,7 +289,9 @@ pub(crate) struct Grant {
     pub(crate) grantee: Option<String>,
     /// A principal who may retire the grant.
     pub(crate) retiring: Option<String>,
+    /// The AWS service that receives the permissions, as an alternative to `grantee`.
     pub(crate) grantee_service: Option<String>,
+    /// An AWS service that may retire the grant, as an alternative to `retiring`.
     pub(crate) retiring_service: Option<String>,
     /// The account that created the grant.
     pub(crate) issuer: AccountId,
@@ -292,8 +299,8 @@ pub(crate) struct Grant {
     pub(crate) constraints: GrantConstraints,
 }
 
-/// The conditions under which a grant applies: pairs that the request's encryption context must have, and the
-/// resource on whose behalf an AWS service must call.
+/// The conditions under which a grant applies. They can require pairs in the request's encryption context, or
+/// that an AWS service calls on behalf of a given resource.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct GrantConstraints {
@@ -372,15 +379,15 @@ pub(crate) enum Backing {
     /// A customer's CloudHSM cluster.
     Cluster {
         id: String,
-        /// The trust anchor with which the customer initialized the cluster, as PEM.
+        /// The CA certificate (trust anchor) with which the customer initialized the cluster, as PEM.
         anchor: String,
-        /// The sealed password of `kmsuser`.
+        /// The sealed password of `kmsuser`, the HSM user that KMS logs in as.
         password: Vec<u8>,
         /// The sealed password that KMS is about to set. If the change was interrupted, the cluster can have
         /// either this password or `password`.
         next_password: Option<Vec<u8>>,
     },
-    /// The XKS proxy of an external key manager.
+    /// The External Key Store (XKS) proxy in front of a customer's key manager.
     Proxy(ProxyRecord),
 }
 

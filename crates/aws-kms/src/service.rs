@@ -99,8 +99,8 @@ operations! {
     VerifyMac verify_mac VERIFY_MAC false,
 }
 
-/// Returns a stand-in for a KMS that couldn't be started. It fails every call, and names `cause` in the
-/// error.
+/// Returns a stand-in for a KMS that couldn't be started. It fails every call with an error that includes
+/// `cause`.
 pub fn unavailable(cause: String) -> Arc<dyn Service> {
     Arc::new(UnavailableService::new(&API, OPERATIONS, cause))
 }
@@ -131,13 +131,14 @@ impl Service for Kms {
     ) -> Result<Vec<u8>, Exception> {
         let now = self.clock.now();
         let call = ApiCall::new(caller, operation.name, &input, now);
+        // The parameters for the CloudTrail event must be copied before the input is wiped.
         let request = without_material(parameters(operation.input, &input));
 
         let outcome = self.execute(&call);
         let details = call.into_details();
         wipe(&mut input);
 
-        // A call can use more than one key: `ReEncrypt` uses two.
+        // Collect the keys whose last use must be updated. There can be several: `ReEncrypt` uses two.
         let used_keys = if outcome.is_ok() && counts_as_key_use(operation.name) {
             details.keys.clone()
         } else {
@@ -190,6 +191,7 @@ impl HostedService for Kms {
 
     fn catch_up(&self) -> Result<(), RecordsError> {
         self.records.catch_up()?;
+        // If another machine has changed a key store, the worker may have to connect or disconnect it.
         if self.records.read().take_stores_changed() {
             self.worker.wake();
         }
@@ -205,8 +207,7 @@ impl HostedService for Kms {
 
         match self.run_background_tasks() {
             // A change to a key can enable further tasks, so the worker continues without a delay.
-            Ok(true) => Ok(Duration::ZERO),
-            Ok(false) => Ok(POLL_INTERVAL),
+            Ok(has_changed_keys) => Ok(if has_changed_keys { Duration::ZERO } else { POLL_INTERVAL }),
             Err(error) => {
                 // Force a new scan, which finds the tasks that the error has left undone.
                 *self.next_scan.lock() = NextScan::default();
@@ -223,8 +224,8 @@ impl HostedService for Kms {
     fn resources(&self) -> Vec<(&'static str, String)> {
         let state = self.records.read();
 
-        // `strongroom explore` looks for leaks in this list. AWS managed keys and their aliases are left out,
-        // because no program can delete them.
+        // `strongroom explore` uses this list to find resources that a tested program has leaked. AWS managed
+        // keys and their aliases are left out, because no program can delete them.
         let aliases = state.aliases.keys().filter(|alias| !alias.name.starts_with(AWS_ALIAS_PREFIX));
         let mut resources: Vec<_> = aliases.map(|alias| ("KMS alias", alias.name.clone())).collect();
 
@@ -254,19 +255,24 @@ impl HostedService for Kms {
 
     fn unused_cluster(&self) -> Option<&'static str> {
         let state = self.records.read();
-        if state.cores.is_empty() && state.wrapping_keys.is_empty() { Some(KMS_CLUSTER) } else { None }
+        if state.properties_by_id.is_empty() && state.wrapping_keys.is_empty() {
+            Some(KMS_CLUSTER)
+        } else {
+            None
+        }
     }
 }
 
 impl Kms {
     /// Runs the operation of a call, and returns its response.
     fn execute(&self, call: &ApiCall<'_>) -> Result<Value, Exception> {
-        self.check_current()?;
+        self.check_records_are_current()?;
         self.check_region(&call.caller.region)?;
         let mut response = dispatch(self, call.operation, call)?;
 
         // A dry run performs the whole operation, because only that finds every error, and then discards the
-        // response. Operations that change records return `DryRunOperationException` before they commit.
+        // response. Operations that change records must not get this far, so they end a dry run themselves,
+        // before they commit.
         if call.input["DryRun"] == true {
             wipe(&mut response);
             return Err(errors::dry_run());

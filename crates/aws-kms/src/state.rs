@@ -1,4 +1,8 @@
 //! The in-memory state of KMS, and the conversion of its records to and from the store.
+//!
+//! The store is a key-value database. A record's key in the store is one byte for the kind of record,
+//! followed by the record's name. A *place* ([`KeyPlace`], [`AliasPlace`]) is the account, the region and the
+//! ID or name that identify a KMS key or an alias.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -12,28 +16,29 @@ use strongroom_model::hex;
 use strongroom_store::{Exportable, MAX_KEY, RecordSet, RecordsError, Write};
 
 use crate::records::{
-    Alias, AliasPlace, Grant, KeyCore, KeyPlace, KeyRecord, KeyStore, MULTI_REGION_PREFIX, WrappingKey,
+    Alias, AliasPlace, Grant, KeyPlace, KeyRecord, KeyStore, MULTI_REGION_PREFIX, SharedProperties,
+    WrappingKey,
 };
 use crate::{Kms, errors};
 
-// The first byte of a record's key in the store gives the kind of the record.
-const CORE: u8 = b'c';
-const KEY: u8 = b'k';
-const ALIAS: u8 = b'a';
-const GRANT: u8 = b'g';
-const WRAPPING_KEY: u8 = b'w';
-const KEY_STORE: u8 = b's';
+// The first byte of a record's key in the store, for each kind of record.
+const PROPERTIES_KIND: u8 = b'c';
+const KEY_KIND: u8 = b'k';
+const ALIAS_KIND: u8 = b'a';
+const GRANT_KIND: u8 = b'g';
+const WRAPPING_KEY_KIND: u8 = b'w';
+const KEY_STORE_KIND: u8 = b's';
 
-/// The kinds of records that stand for a customer's resources: the name of each kind in reports, and the
-/// first byte of its keys in the store.
+/// The kinds of record that represent a customer's resources. Each pair has the name to display for the kind,
+/// and the first byte of its keys in the store.
 pub const RECORD_KINDS: RecordKinds =
-    &[("keys", KEY), ("aliases", ALIAS), ("grants", GRANT), ("key stores", KEY_STORE)];
+    &[("keys", KEY_KIND), ("aliases", ALIAS_KIND), ("grants", GRANT_KIND), ("key stores", KEY_STORE_KIND)];
 
 /// All records of KMS, and the indexes that are derived from them.
 #[derive(Default)]
 pub(crate) struct State {
     /// The properties that a key shares with its replicas, by key ID.
-    pub(crate) cores: HashMap<String, Arc<KeyCore>>,
+    pub(crate) properties_by_id: HashMap<String, Arc<SharedProperties>>,
     pub(crate) keys: BTreeMap<KeyPlace, Arc<RegionalKey>>,
     pub(crate) aliases: BTreeMap<AliasPlace, Alias>,
     /// The grants of each key, by grant ID.
@@ -57,13 +62,14 @@ pub(crate) struct RegionalKey {
 
 /// A write or a deletion of one record.
 pub(crate) enum Entry {
-    Core(KeyCore),
-    DeleteCore(String),
+    Properties(SharedProperties),
+    DeleteProperties(String),
     Key(Box<KeyRecord>),
     DeleteKey(KeyPlace),
     Alias(AliasPlace, Alias),
     DeleteAlias(AliasPlace),
     Grant(Grant),
+    /// Deletes the grant with this grant ID.
     DeleteGrant(KeyPlace, String),
     WrappingKey(WrappingKey),
     DeleteWrappingKey(String),
@@ -100,9 +106,9 @@ impl State {
     }
 
     /// Returns a copy of a key's shared properties, which the caller can modify and commit.
-    pub(crate) fn clone_core(&self, key_id: &str) -> Result<KeyCore, Exception> {
-        let core = self.cores.get(key_id).ok_or_else(|| errors::key_not_found(key_id))?;
-        Ok(KeyCore::clone(core))
+    pub(crate) fn clone_properties(&self, key_id: &str) -> Result<SharedProperties, Exception> {
+        let properties = self.properties_by_id.get(key_id).ok_or_else(|| errors::key_not_found(key_id))?;
+        Ok(SharedProperties::clone(properties))
     }
 
     /// Returns the keys in other regions that have the same ID as `key`. For a replica, they include the
@@ -146,16 +152,16 @@ impl State {
         self.stores_changed.swap(false, Ordering::Relaxed)
     }
 
-    fn insert_core(&mut self, core: KeyCore) {
-        for material in &core.materials {
-            self.materials.insert(material.id.clone(), core.id.clone());
+    fn insert_properties(&mut self, properties: SharedProperties) {
+        for material in &properties.materials {
+            self.materials.insert(material.id.clone(), properties.id.clone());
         }
-        self.cores.insert(core.id.clone(), Arc::new(core));
+        self.properties_by_id.insert(properties.id.clone(), Arc::new(properties));
     }
 
-    fn remove_core(&mut self, key_id: &str) {
-        let Some(core) = self.cores.remove(key_id) else { return };
-        for material in &core.materials {
+    fn remove_properties(&mut self, key_id: &str) {
+        let Some(properties) = self.properties_by_id.remove(key_id) else { return };
+        for material in &properties.materials {
             self.materials.remove(&material.id);
         }
     }
@@ -190,28 +196,31 @@ impl State {
         }
     }
 
-    /// Converts the deletion of `record_key` from the store to an entry. Returns `None` if the key names no
+    /// Converts a deletion from the store to an entry. Returns `None` if `record_key` doesn't refer to a
     /// known record.
+    ///
+    /// A deletion has no value to decode, so the places of keys, aliases and grants are looked up in the
+    /// state.
     fn decode_deletion(&self, record_key: &[u8]) -> Option<Entry> {
         let (&kind, id) = record_key.split_first()?;
         let id = str::from_utf8(id).ok()?;
 
         Some(match kind {
-            CORE => Entry::DeleteCore(id.to_owned()),
-            KEY => {
+            PROPERTIES_KIND => Entry::DeleteProperties(id.to_owned()),
+            KEY_KIND => {
                 let place = self.keys.keys().find(|place| key_path(place) == id)?;
                 Entry::DeleteKey(place.clone())
             }
-            ALIAS => {
+            ALIAS_KIND => {
                 let place = self.aliases.keys().find(|place| hash_if_too_long(alias_path(place)) == id)?;
                 Entry::DeleteAlias(place.clone())
             }
-            GRANT => {
+            GRANT_KIND => {
                 let (place, _) = self.grants.iter().find(|(_, grants)| grants.contains_key(id))?;
                 Entry::DeleteGrant(place.clone(), id.to_owned())
             }
-            WRAPPING_KEY => Entry::DeleteWrappingKey(id.to_owned()),
-            KEY_STORE => Entry::DeleteStore(id.to_owned()),
+            WRAPPING_KEY_KIND => Entry::DeleteWrappingKey(id.to_owned()),
+            KEY_STORE_KIND => Entry::DeleteStore(id.to_owned()),
             _ => return None,
         })
     }
@@ -222,24 +231,27 @@ impl RecordSet for State {
     type Error = RecordsError;
 
     fn emptied(&self) -> Self {
+        // The new state is about to be reloaded from the store, where any key store may have changed.
         Self { stores_changed: AtomicBool::new(true), ..Self::default() }
     }
 
     fn encode(entry: &Entry) -> Write {
         let (kind, id, value) = match entry {
-            Entry::Core(core) => (CORE, core.id.clone(), Some(encode(core))),
-            Entry::DeleteCore(id) => (CORE, id.clone(), None),
-            Entry::Key(record) => (KEY, key_path(&record.place), Some(encode(&**record))),
-            Entry::DeleteKey(place) => (KEY, key_path(place), None),
-            Entry::Alias(place, alias) => (ALIAS, alias_path(place), Some(encode(&(place, alias)))),
-            Entry::DeleteAlias(place) => (ALIAS, alias_path(place), None),
+            Entry::Properties(properties) => {
+                (PROPERTIES_KIND, properties.id.clone(), Some(encode(properties)))
+            }
+            Entry::DeleteProperties(id) => (PROPERTIES_KIND, id.clone(), None),
+            Entry::Key(record) => (KEY_KIND, key_path(&record.place), Some(encode(&**record))),
+            Entry::DeleteKey(place) => (KEY_KIND, key_path(place), None),
+            Entry::Alias(place, alias) => (ALIAS_KIND, alias_path(place), Some(encode(&(place, alias)))),
+            Entry::DeleteAlias(place) => (ALIAS_KIND, alias_path(place), None),
             // Grant IDs are unique across all keys, so a grant is stored under its ID alone.
-            Entry::Grant(grant) => (GRANT, grant.id.clone(), Some(encode(grant))),
-            Entry::DeleteGrant(_, id) => (GRANT, id.clone(), None),
-            Entry::WrappingKey(key) => (WRAPPING_KEY, key.id.clone(), Some(encode(key))),
-            Entry::DeleteWrappingKey(id) => (WRAPPING_KEY, id.clone(), None),
-            Entry::Store(store) => (KEY_STORE, store.id.clone(), Some(encode(&**store))),
-            Entry::DeleteStore(id) => (KEY_STORE, id.clone(), None),
+            Entry::Grant(grant) => (GRANT_KIND, grant.id.clone(), Some(encode(grant))),
+            Entry::DeleteGrant(_, id) => (GRANT_KIND, id.clone(), None),
+            Entry::WrappingKey(key) => (WRAPPING_KEY_KIND, key.id.clone(), Some(encode(key))),
+            Entry::DeleteWrappingKey(id) => (WRAPPING_KEY_KIND, id.clone(), None),
+            Entry::Store(store) => (KEY_STORE_KIND, store.id.clone(), Some(encode(&**store))),
+            Entry::DeleteStore(id) => (KEY_STORE_KIND, id.clone(), None),
         };
 
         Write { key: [&[kind], hash_if_too_long(id).as_bytes()].concat(), value }
@@ -264,8 +276,8 @@ impl RecordSet for State {
 
     fn apply(&mut self, entry: Entry) -> Result<(), RecordsError> {
         match entry {
-            Entry::Core(core) => self.insert_core(core),
-            Entry::DeleteCore(id) => self.remove_core(&id),
+            Entry::Properties(properties) => self.insert_properties(properties),
+            Entry::DeleteProperties(id) => self.remove_properties(&id),
             Entry::Key(record) => self.insert_key(*record)?,
             Entry::DeleteKey(place) => self.remove_key(&place),
             Entry::Alias(place, alias) => {
@@ -297,9 +309,10 @@ impl RecordSet for State {
 
 impl Exportable for State {
     fn entries(&self) -> impl Iterator<Item = Entry> + use<> {
-        // The pattern has no `..`, so a new kind of record doesn't compile until backups include it.
+        // The pattern lists every field, so adding a kind of record fails to compile until backups include
+        // it.
         let Self {
-            cores,
+            properties_by_id,
             keys,
             aliases,
             grants,
@@ -311,15 +324,15 @@ impl Exportable for State {
         } = self;
 
         // The iterator must not borrow the state, so it works on a snapshot.
-        let cores = Vec::from_iter(cores.values().cloned()).into_iter();
+        let properties = Vec::from_iter(properties_by_id.values().cloned()).into_iter();
         let keys = Vec::from_iter(keys.values().cloned()).into_iter();
         let grants = Vec::from_iter(grants.values().flat_map(BTreeMap::values).cloned()).into_iter();
         let aliases = aliases.clone().into_iter();
         let wrapping_keys = wrapping_keys.clone().into_values();
         let stores = stores.clone().into_values();
 
-        cores
-            .map(|core| Entry::Core(Arc::unwrap_or_clone(core)))
+        properties
+            .map(|properties| Entry::Properties(Arc::unwrap_or_clone(properties)))
             .chain(keys.map(|key| Entry::Key(Box::new(key.record.clone()))))
             .chain(grants.map(|grant| Entry::Grant(Arc::unwrap_or_clone(grant))))
             .chain(aliases.map(|(place, alias)| Entry::Alias(place, alias)))
@@ -331,25 +344,25 @@ impl Exportable for State {
 /// Decodes a stored record. Returns `None` if its kind is unknown or its value is corrupt.
 fn decode_record(record_key: &[u8], value: &[u8]) -> Option<Entry> {
     Some(match *record_key.first()? {
-        CORE => Entry::Core(decode(value)?),
-        KEY => Entry::Key(Box::new(decode(value)?)),
-        ALIAS => {
+        PROPERTIES_KIND => Entry::Properties(decode(value)?),
+        KEY_KIND => Entry::Key(Box::new(decode(value)?)),
+        ALIAS_KIND => {
             let (place, alias) = decode(value)?;
             Entry::Alias(place, alias)
         }
-        GRANT => Entry::Grant(decode(value)?),
-        WRAPPING_KEY => Entry::WrappingKey(decode(value)?),
-        KEY_STORE => Entry::Store(Box::new(decode(value)?)),
+        GRANT_KIND => Entry::Grant(decode(value)?),
+        WRAPPING_KEY_KIND => Entry::WrappingKey(decode(value)?),
+        KEY_STORE_KIND => Entry::Store(Box::new(decode(value)?)),
         _ => return None,
     })
 }
 
-/// Returns the name under which the store has the record of a key.
+/// Returns the name of a key's record in the store.
 fn key_path(place: &KeyPlace) -> String {
     format!("{}/{}/{}", place.account, place.region, place.id)
 }
 
-/// Returns the name under which the store has the record of an alias, before [`hash_if_too_long`].
+/// Returns the name of an alias's record in the store, before [`hash_if_too_long`] is applied.
 fn alias_path(place: &AliasPlace) -> String {
     format!("{}/{}/{}", place.account, place.region, place.name)
 }
@@ -357,6 +370,7 @@ fn alias_path(place: &AliasPlace) -> String {
 /// Replaces a record's name with its SHA-256 digest if the name doesn't fit into a key of the store. An alias
 /// name alone can have 256 characters, which is the store's limit for the whole key.
 fn hash_if_too_long(name: String) -> String {
+    // The comparison is strict because the kind of record takes up one more byte.
     if name.len() < MAX_KEY { name } else { hex(&Sha256::digest(&name)) }
 }
 

@@ -10,7 +10,7 @@ use strongroom_model::Blob;
 use strongroom_store::MemoryStore;
 
 use crate::keys::specs::{KeySpec, KeyUsage};
-use crate::records::{KeyCore, KeyPlace};
+use crate::records::{KeyPlace, SharedProperties};
 use crate::{Clusters, CustomerCluster, Kms, KmsConfig};
 
 /// The account that owns the keys.
@@ -37,8 +37,8 @@ pub(crate) fn empty_kms() -> Kms {
         regions: Vec::new(),
         transition_delay_seconds: 0,
         proxies: Vec::new(),
-        // An empty path can't be opened, so no trail is written. A device such as `/dev/null` would be
-        // unsafe, because the trail renames its file when the file is full.
+        // An empty path can't be opened, so no CloudTrail events are written. A device such as `/dev/null`
+        // would be unsafe, because the event log renames its file when the file is full.
         trail: PathBuf::new(),
     };
 
@@ -47,7 +47,8 @@ pub(crate) fn empty_kms() -> Kms {
 }
 
 /// Returns the shared properties of a key in the account [`OWNER`], without key material.
-pub(crate) fn core(spec: KeySpec, usage: KeyUsage) -> KeyCore {
+pub(crate) fn properties(spec: KeySpec, usage: KeyUsage) -> SharedProperties {
     let id = "1234abcd-12ab-34cd-56ef-1234567890ab";
-    KeyCore::new(&KeyPlace::new(&OWNER.parse().unwrap(), &"us-east-1".parse().unwrap(), id), spec, usage)
+    let place = KeyPlace::new(&OWNER.parse().unwrap(), &"us-east-1".parse().unwrap(), id);
+    SharedProperties::new(&place, spec, usage)
 }

@@ -71,8 +71,8 @@ impl Paging {
     /// Builds the response with the requested page, whose items go into `member`.
     ///
     /// `list_id` identifies the list and its filters, so that the marker of another list is rejected.
-    /// `items_after` receives the sort key of the previous page's last item, and returns the following items
-    /// in order, each with its sort key.
+    /// `items_after` receives the sort key of the previous page's last item, or `None` for the first page. It
+    /// must return the remaining items in order, each with its sort key.
     pub(crate) fn respond<I: Iterator<Item = (String, Value)>>(
         &self,
         list_id: &str,

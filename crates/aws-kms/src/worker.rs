@@ -1,8 +1,11 @@
 //! The background work of KMS: connecting key stores, deleting and rotating keys, and removing expired import
 //! tokens and key material.
 //!
-//! Deletions and rotations can't be undone, so they follow the clock's confirmed time, which stays behind for
-//! a day after the system's clock has jumped ahead.
+//! Deletions and rotations can't be undone, so they use the clock's *confirmed time*. It normally equals the
+//! system time, but ignores a forward jump of the system clock for a day.
+//!
+//! If several machines share the records, only one of them, the leader, changes keys. A key's *place*
+//! ([`KeyPlace`]) is the account, region and ID that identify it.
 
 use std::time::Duration;
 
@@ -11,22 +14,24 @@ use strongroom_store::Revision;
 
 use crate::Kms;
 use crate::access::{ResolvedKey, lookup_key};
+use crate::keys::DeletionCause;
 use crate::keys::key_state::KeyState;
-use crate::records::{Deletion, KeyCore, KeyPlace, KeyRecord, Material, Rotation, RotationType};
+use crate::records::{Deletion, KeyPlace, KeyRecord, Material, Rotation, RotationType, SharedProperties};
 use crate::state::{Entry, State};
 
 /// How often the worker looks for something to do.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The conditions under which the worker must scan the keys again. They spare it a scan of 100,000 keys on
-/// every poll. The default value forces a scan.
+/// The conditions under which the worker must scan the keys again. They avoid scanning what may be 100,000
+/// keys on every poll. The default value forces a scan.
 #[derive(Default)]
 pub(crate) struct NextScan {
-    /// The revision of the records at the last scan, if all tasks from that scan were completed.
+    /// The revision (change counter) of the records at the last scan. It's `None` if that scan must be
+    /// repeated.
     revision: Option<Revision>,
     /// The earliest date in the records that was still in the future at the last scan.
     earliest_date: Option<Timestamp>,
-    /// The system's time at the last scan, which reveals that the clock was set back.
+    /// The system time at the last scan. An earlier time now means that the clock was set back.
     scanned_at: Option<Timestamp>,
 }
 
@@ -67,6 +72,7 @@ impl Kms {
     ///
     /// Stops at the first error. The remaining tasks run on the next call.
     pub(crate) fn run_background_tasks(&self) -> Result<bool, Exception> {
+        // This machine may have missed changes to the records, so it waits for the next poll.
         if self.records.check_current().is_err() {
             return Ok(false);
         }
@@ -75,7 +81,8 @@ impl Kms {
             return Ok(false);
         }
 
-        // The remaining work can't be undone, so it must not follow a clock that has just jumped ahead.
+        // The remaining work can't be undone, so it uses the confirmed time, which ignores a sudden clock
+        // jump.
         let now = self.clock.confirmed();
         self.expire_wrapping_keys(now)?;
 
@@ -106,18 +113,24 @@ impl Kms {
         let mut tasks = Vec::new();
         for (place, key) in &state.keys {
             tasks.extend(deletion_task(&state, &key.record, &mut next_scan, now));
+            // Scan again when a transient key state ends, because it may have delayed a rotation.
             if let Some((_, end)) = key.record.passing {
                 next_scan.schedule(end, now);
             }
 
-            let Some(core) = state.cores.get(&place.id) else { continue };
-            // If the clock shows a time before the key's creation, the clock is wrong, not the schedule.
+            let Some(properties) = state.properties_by_id.get(&place.id) else { continue };
+            // A rotation that is too far away was scheduled while the clock was ahead, and must be corrected.
+            // The exception is a system time before the key's creation: then the clock is wrong, not the
+            // schedule.
             if key.record.created <= system_time
-                && core.rotation.as_ref().is_some_and(|rotation| is_too_far_ahead(rotation, system_time))
+                && properties
+                    .rotation
+                    .as_ref()
+                    .is_some_and(|rotation| is_too_far_ahead(rotation, system_time))
             {
-                tasks.push(Task::RescheduleRotation(core.id.clone()));
+                tasks.push(Task::RescheduleRotation(properties.id.clone()));
             }
-            tasks.extend(self.material_task(&state, place, core, &mut next_scan, now));
+            tasks.extend(self.material_task(&state, place, properties, &mut next_scan, now));
         }
         tasks
     }
@@ -127,21 +140,21 @@ impl Kms {
         &self,
         state: &State,
         place: &KeyPlace,
-        core: &KeyCore,
+        properties: &SharedProperties,
         next_scan: &mut NextScan,
         now: Timestamp,
     ) -> Option<Task> {
-        let expired = first_expired_material(core, next_scan, now);
-        if let Some(rotation) = &core.rotation {
+        let expired = first_expired_material(properties, next_scan, now);
+        if let Some(rotation) = &properties.rotation {
             next_scan.schedule(rotation.next, now);
         }
-        if expired.is_none() && !core.is_rotation_due(now) {
+        if expired.is_none() && !properties.is_rotation_due(now) {
             return None;
         }
 
-        // Replicas share the material of their primary key, so only the primary key gets the task.
+        // Replicas share the material of their primary key, so skip them to run the task only once.
         let key = lookup_key(state, place)?;
-        if core.primary.is_some() && !key.is_primary() {
+        if properties.primary.is_some() && !key.is_primary() {
             return None;
         }
 
@@ -161,13 +174,19 @@ impl Kms {
             Task::StartWaitingPeriod(place) => self.start_waiting_period(&place, now)?,
             Task::RescheduleRotation(key_id) => self.reschedule_rotation(&key_id)?,
             Task::Rotate(key) => {
-                if self.rotate(&key, RotationType::Automatic, now)? {
+                let was_rotated = self.rotate(&key, RotationType::Automatic, now)?;
+                if was_rotated {
                     self.log_service_event(&key, "RotateKey", now);
                     self.log_synchronization(key.place(), now);
                 }
             }
             Task::ExpireMaterial(key, material_id) => {
-                if self.delete_imported_material(&key.core, &material_id, Some(now))? {
+                let was_deleted = self.delete_imported_material(
+                    &key.properties,
+                    &material_id,
+                    DeletionCause::ExpiredAt(now),
+                )?;
+                if was_deleted {
                     self.log_service_event(&key, "DeleteExpiredKeyMaterial", now);
                 }
             }
@@ -191,7 +210,7 @@ impl Kms {
 
             let is_last_region = !state.has_related_keys(place);
             if is_last_region {
-                entries.push(Entry::DeleteCore(place.id.clone()));
+                entries.push(Entry::DeleteProperties(place.id.clone()));
             }
             Ok((entries, Some((key, is_last_region))))
         })?;
@@ -199,22 +218,22 @@ impl Kms {
 
         self.last_uses.lock().remove(place);
         if is_last_region {
-            self.delete_material(place, &key.core);
+            self.delete_material(place, &key.properties);
         }
         self.log_service_event(&key, "DeleteKey", now);
         Ok(())
     }
 
     fn start_waiting_period(&self, place: &KeyPlace, now: Timestamp) -> Result<(), Exception> {
-        // While a jump of the clock is unconfirmed, the period could become too long or too short. Forcing
-        // another scan retries the task on the next poll.
+        // After an unconfirmed clock jump it's unknown which time is right, so the period could become too
+        // long or too short. Skip the task for now, and force another scan so that the next poll retries it.
         if self.clock.is_in_doubt() {
             *self.next_scan.lock() = NextScan::default();
             return Ok(());
         }
 
         self.edit_key(place, |record| {
-            // `CancelKeyDeletion` may have been called after the scan.
+            // Check the record again, because `CancelKeyDeletion` may have been called after the scan.
             if let Some(deletion) = &mut record.deletion
                 && deletion.date.is_none()
             {
@@ -226,14 +245,15 @@ impl Kms {
     fn reschedule_rotation(&self, key_id: &str) -> Result<(), Exception> {
         let now = self.clock.now();
         self.change(|state| {
-            let mut core = state.clone_core(key_id)?;
-            let Some(rotation) = core.rotation.as_mut().filter(|rotation| is_too_far_ahead(rotation, now))
+            let mut properties = state.clone_properties(key_id)?;
+            let Some(rotation) =
+                properties.rotation.as_mut().filter(|rotation| is_too_far_ahead(rotation, now))
             else {
                 return Ok((Vec::new(), ()));
             };
 
             *rotation = Rotation::every(rotation.days, now);
-            Ok((vec![Entry::Core(core)], ()))
+            Ok((vec![Entry::Properties(properties)], ()))
         })
     }
 
@@ -273,14 +293,14 @@ fn deletion_task(
     }
 }
 
-/// Returns the first imported material that has expired but is still in the cluster. Schedules scans for the
-/// future expiration dates that the search passes.
+/// Returns the first imported material that has expired but is still in the cluster. Also schedules a scan
+/// for the expiry of each material that precedes it in the list.
 fn first_expired_material<'a>(
-    core: &'a KeyCore,
+    properties: &'a SharedProperties,
     next_scan: &mut NextScan,
     now: Timestamp,
 ) -> Option<&'a Material> {
-    for material in &core.materials {
+    for material in &properties.materials {
         if let Some(import) = &material.import
             && import.is_there
             && let Some(valid_to) = import.valid_to

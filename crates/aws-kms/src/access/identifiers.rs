@@ -21,7 +21,8 @@ pub(crate) enum KeyIdForms {
     IdOrAlias,
 }
 
-/// Returns the place of the key that `identifier` names. An alias must exist, but the key itself needn't.
+/// Returns the account, region and ID of the key that `identifier` refers to. An alias must exist, but this
+/// function doesn't check that the key does.
 pub(crate) fn resolve(
     state: &State,
     caller: &Caller,
@@ -56,8 +57,8 @@ pub(crate) fn resolve(
         None if is_arn => return Err(invalid_key_id(identifier)),
         None => resource,
     };
-    // Tests can declare keys with IDs of any form, so the ID of an existing key is always valid.
-    if !is_key_id(id) && !state.cores.contains_key(id) {
+    // Tests can create keys with IDs of any form, so an ID is also accepted if such a key exists.
+    if !is_key_id(id) && !state.properties_by_id.contains_key(id) {
         return Err(invalid_key_id(identifier));
     }
     Ok(KeyPlace::new(&account, &region, id))
@@ -66,20 +67,23 @@ pub(crate) fn resolve(
 /// Returns the alias name in a key identifier, if the identifier is an alias name or an alias ARN.
 pub(crate) fn alias_in(identifier: &str) -> Option<&str> {
     let resource =
+        // The resource is the last of an ARN's six fields.
         if identifier.starts_with("arn:") { identifier.splitn(6, ':').last()? } else { identifier };
-    resource.starts_with("alias/").then_some(resource)
+    if resource.starts_with("alias/") { Some(resource) } else { None }
 }
 
-/// Returns the place of the key that encrypted a ciphertext, if that key exists in the caller's region.
+/// Identifies the key that encrypted a ciphertext. Returns `None` unless that key exists in the caller's
+/// region.
 pub(crate) fn key_of_ciphertext(state: &State, caller: &Caller, ciphertext: &Ciphertext) -> Option<KeyPlace> {
     let key_id = state.materials.get(&ciphertext.material_id)?;
-    let core = state.cores.get(key_id)?;
+    let properties = state.properties_by_id.get(key_id)?;
 
-    let place = KeyPlace::new(&core.account, &caller.region, &core.id);
-    state.keys.contains_key(&place).then_some(place)
+    let place = KeyPlace::new(&properties.account, &caller.region, &properties.id);
+    if state.keys.contains_key(&place) { Some(place) } else { None }
 }
 
-/// Returns every ID, ARN and alias of the keys that a request names, including the key of its ciphertext.
+/// Returns every ID, ARN and alias of the keys that a request refers to, including the key of its ciphertext.
+/// Identifiers that can't be resolved are skipped.
 pub(crate) fn resource_names(state: &State, caller: &Caller, input: &Value) -> Vec<String> {
     let mut keys: BTreeSet<_> = ["KeyId", "TargetKeyId", "SourceKeyId", "DestinationKeyId"]
         .into_iter()
@@ -133,6 +137,7 @@ fn invalid_key_id(identifier: &str) -> Exception {
     errors::not_found(format!("Invalid keyId '{}'", echoed(identifier)))
 }
 
+/// Returns the exception for a malformed ARN. Its type is `NotFoundException`, not `InvalidArnException`.
 fn invalid_arn(wrong_part: &str) -> Exception {
     errors::not_found(format!("Invalid arn {}", echoed(wrong_part)))
 }

@@ -1,7 +1,9 @@
 //! Finds the key that a request names, and authorizes the caller by the key's policy or by a grant.
 //!
 //! [`identifiers`] resolves key IDs, ARNs and aliases, and [`conditions`] supplies the values of a policy's
-//! condition keys. [`policies`] and [`grants`] have the operations that manage permissions.
+//! condition keys. [`policies`] and [`grants`] implement the operations that manage permissions.
+//!
+//! A key's *place* ([`KeyPlace`]) is the account, region and ID that identify it.
 
 pub(crate) mod conditions;
 pub(crate) mod grants;
@@ -17,7 +19,7 @@ use strongroom_aws::{Caller, Exception, Timestamp};
 use crate::call::ApiCall;
 use crate::keys::key_state::{KeyState, StateRule};
 use crate::keys::specs::KeyOrigin;
-use crate::records::{KeyCore, KeyPlace, KeyRecord};
+use crate::records::{KeyPlace, KeyRecord, SharedProperties};
 use crate::state::{RegionalKey, State};
 use crate::xks::error::NOT_CONNECTED;
 use crate::{Kms, errors};
@@ -27,7 +29,7 @@ use identifiers::{KeyIdForms, alias_in, resolve};
 /// The key-value pairs that a caller binds to a ciphertext as additional authenticated data.
 pub(crate) type EncryptionContext = BTreeMap<String, String>;
 
-/// The actions that a key's policy or a grant can allow to other accounts.
+/// The actions that a key's policy or a grant can allow for callers from other accounts.
 const CROSS_ACCOUNT_ACTIONS: &[&str] = &[
     "CreateGrant",
     "Decapsulate",
@@ -56,8 +58,10 @@ const CROSS_ACCOUNT_ACTIONS: &[&str] = &[
 /// A snapshot of a key in one region, which stays usable after the records are unlocked.
 #[derive(Clone)]
 pub(crate) struct ResolvedKey {
+    /// The description, policy, tags and other properties that the key has only in this region.
     regional: Arc<RegionalKey>,
-    pub(crate) core: Arc<KeyCore>,
+    /// The spec, material and other properties that the key shares with its replicas.
+    pub(crate) properties: Arc<SharedProperties>,
 }
 
 impl ResolvedKey {
@@ -75,17 +79,17 @@ impl ResolvedKey {
 
     /// Returns whether this is the primary key of a multi-region key.
     pub(crate) fn is_primary(&self) -> bool {
-        self.core.primary.as_ref() == Some(&self.place().region)
+        self.properties.primary.as_ref() == Some(&self.place().region)
     }
 
     pub(crate) fn check_origin(&self, origin: KeyOrigin) -> Result<(), Exception> {
-        if self.core.origin == origin {
+        if self.properties.origin == origin {
             return Ok(());
         }
         Err(errors::unsupported(format!(
             "{} origin is {} which is not valid for this operation. Use a key with origin {origin}.",
             self.arn(),
-            self.core.origin
+            self.properties.origin
         )))
     }
 }
@@ -139,6 +143,7 @@ impl Kms {
     }
 
     /// Returns the key at `place` if the caller may perform `action` and the key's state satisfies `rule`.
+    /// Also adds the key to the call's CloudTrail event, even if the caller is rejected.
     pub(crate) fn authorize(
         &self,
         call: &ApiCall<'_>,
@@ -150,14 +155,16 @@ impl Kms {
     ) -> Result<ResolvedKey, Exception> {
         let key = lookup_key(state, place).ok_or_else(|| missing_key(call.caller, action, place))?;
         call.record_key(place);
-        if let Some(store_id) = &key.core.store {
+        if let Some(store_id) = &key.properties.store {
             call.add_event_data("customKeyStoreId", store_id.as_str());
         }
 
         self.check_permission(call, state, &key, action, request)?;
 
         let key_state = self.key_state(state, &key, call.now);
-        if key_state == KeyState::Unavailable && key.core.external_id.is_some() && !key_state.allows(rule) {
+        // Clients recognize a disconnected external key store by its message, so it replaces the generic one.
+        let is_in_external_store = key.properties.external_id.is_some();
+        if is_in_external_store && key_state == KeyState::Unavailable && !key_state.allows(rule) {
             return Err(errors::invalid_state(NOT_CONNECTED));
         }
         key_state.check(rule, &key.arn())?;
@@ -205,7 +212,7 @@ impl Kms {
             action,
             state,
             place: key.place(),
-            core: &key.core,
+            properties: &key.properties,
             tags: &key.record().tags,
             request,
             idle_since: &|| self.idle_since(key),
@@ -213,25 +220,26 @@ impl Kms {
         context.evaluate(&key.regional.policy)
     }
 
-    /// Returns the time since which a key has been unused. Uses aren't stored, so the result is never
-    /// earlier than the start of this service.
+    /// Returns the time since which a key has been unused. Uses are tracked only in memory, so without a
+    /// known use this is the key's creation or the start of this service, whichever is later.
     fn idle_since(&self, key: &ResolvedKey) -> Timestamp {
         let last_use = self.last_uses.lock().get(key.place()).map(|usage| usage.time);
         last_use.unwrap_or_else(|| key.record().created.max(self.started))
     }
 
     pub(crate) fn key_state(&self, state: &State, key: &ResolvedKey, now: Timestamp) -> KeyState {
-        let store = key.core.store.as_ref().and_then(|id| state.stores.get(id));
+        let store = key.properties.store.as_ref().and_then(|id| state.stores.get(id));
+        let store_state = store.map(|store| store.state);
         let transition_seconds = self.config.transition_delay_seconds.into();
-        KeyState::derive(key.record(), &key.core, store.map(|store| store.state), transition_seconds, now)
+        KeyState::derive(key.record(), &key.properties, store_state, transition_seconds, now)
     }
 }
 
 /// Returns the key at `place`, without checking any permission.
 pub(crate) fn lookup_key(state: &State, place: &KeyPlace) -> Option<ResolvedKey> {
     let regional = Arc::clone(state.keys.get(place)?);
-    let core = Arc::clone(state.cores.get(&place.id)?);
-    Some(ResolvedKey { regional, core })
+    let properties = Arc::clone(state.properties_by_id.get(&place.id)?);
+    Some(ResolvedKey { regional, properties })
 }
 
 fn is_granted(
@@ -272,8 +280,8 @@ fn denied(caller: &Caller, action: &str, place: &KeyPlace) -> Exception {
     ))
 }
 
-/// Returns the exception for an action that a `Deny` statement forbids. Only callers in the key's own account
-/// get this exception.
+/// Returns the exception for an action that a `Deny` statement forbids. It reveals the reason, so it's only
+/// for callers in the key's own account.
 fn explicitly_denied(caller: &Caller, action: &str, place: &KeyPlace) -> Exception {
     errors::access_denied(format!(
         "User: {} is not authorized to perform: kms:{action} on resource: {} with an explicit deny in a \

@@ -1,6 +1,9 @@
 //! The operations on key policies, and the validation of new policies.
+//!
+//! A key's *place* ([`KeyPlace`]) is the account, region and ID that identify it.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -12,7 +15,7 @@ use super::conditions::{ConditionKeySupport, PolicyContext};
 use crate::call::ApiCall;
 use crate::keys::KeyPageInput;
 use crate::keys::key_state::StateRule;
-use crate::records::{KeyCore, KeyPlace};
+use crate::records::{KeyPlace, SharedProperties};
 use crate::{Kms, errors};
 
 /// The name of every key's only policy.
@@ -64,9 +67,9 @@ impl Kms {
         }
         check_policy_name(input.policy_name.as_deref())?;
 
-        let core = self.records.read().clone_core(&key.core.id)?;
+        let properties = self.records.read().clone_properties(&key.properties.id)?;
         let bypass_lockout_check = input.bypass_policy_lockout_safety_check;
-        self.check_policy(call.caller, key.place(), &core, &input.policy, bypass_lockout_check)?;
+        self.check_policy(call.caller, key.place(), &properties, &input.policy, bypass_lockout_check)?;
 
         self.edit_key(key.place(), |record| record.policy.clone_from(&input.policy))?;
         Ok(json!({}))
@@ -88,20 +91,20 @@ impl Kms {
         })
     }
 
-    /// Validates a new policy for the key at `place`. Unless `bypass_lockout_check` is set, the policy must
-    /// allow the caller to replace it later.
+    /// Validates a new policy for the key at `place`, and logs a warning for each part that has no effect.
+    /// Unless `bypass_lockout_check` is set, the policy must allow the caller to replace it later.
     pub(crate) fn check_policy(
         &self,
         caller: &Caller,
         place: &KeyPlace,
-        core: &KeyCore,
+        properties: &SharedProperties,
         document: &str,
         bypass_lockout_check: bool,
     ) -> Result<(), Exception> {
         let policy = parse_policy(document, place)?;
         warn_of_ineffective_parts(&policy, place);
 
-        if bypass_lockout_check || self.allows_policy_update(&policy, caller, place, core) {
+        if bypass_lockout_check || self.allows_policy_update(&policy, caller, place, properties) {
             return Ok(());
         }
         Err(errors::malformed_policy(
@@ -110,13 +113,14 @@ impl Kms {
         ))
     }
 
-    /// Returns whether `policy` would allow the caller a later `PutKeyPolicy`.
+    /// Returns whether `policy` would allow the caller to call `PutKeyPolicy` later. The simulated call has
+    /// no request members, and its key has no tags.
     fn allows_policy_update(
         &self,
         policy: &Policy,
         caller: &Caller,
         place: &KeyPlace,
-        core: &KeyCore,
+        properties: &SharedProperties,
     ) -> bool {
         let now = self.clock.now();
         let later_call = PolicyContext {
@@ -124,7 +128,7 @@ impl Kms {
             action: "PutKeyPolicy",
             state: &self.records.read(),
             place,
-            core,
+            properties,
             tags: &BTreeMap::new(),
             request: &RequestContext::default(),
             idle_since: &|| now,
@@ -160,9 +164,8 @@ fn parse_policy(document: &str, place: &KeyPlace) -> Result<Policy, Exception> {
         )));
     }
 
-    let malformed = |problem| errors::malformed_policy(format!("Policy {problem}."));
-    let policy = Policy::read(document, &place.region).map_err(malformed)?;
-    policy.require_principals().map_err(malformed)?;
+    let policy = Policy::read(document, &place.region).map_err(malformed_policy)?;
+    policy.require_principals().map_err(malformed_policy)?;
 
     if let Some(violation) = policy.invalid_principal(&place.region) {
         return Err(errors::malformed_policy(format!(
@@ -173,9 +176,16 @@ fn parse_policy(document: &str, place: &KeyPlace) -> Result<Policy, Exception> {
     Ok(policy)
 }
 
-/// Rejects the conditions that AWS KMS doesn't allow in key policies: conditions on the key's own tags and
-/// aliases, and `ForAllValues` with a single-valued condition key, which also matches requests that don't
-/// have that key.
+/// Returns a `MalformedPolicyDocumentException` whose message is "Policy", followed by `violation`.
+fn malformed_policy(violation: impl Display) -> Exception {
+    errors::malformed_policy(format!("Policy {violation}."))
+}
+
+/// Rejects the conditions that AWS KMS doesn't allow in key policies:
+///
+/// - Conditions on the KMS key's own tags and aliases.
+/// - `ForAllValues` with a single-valued condition key, because it also matches requests in which that
+///   condition key isn't set.
 fn check_conditions(policy: &Policy) -> Result<(), Exception> {
     for key in policy.condition_keys() {
         let name = key.name.to_ascii_lowercase();
@@ -227,7 +237,7 @@ fn warn_of_ineffective_parts(policy: &Policy, place: &KeyPlace) {
     }
 }
 
-/// Returns why no request ever has a condition key, or `None` if requests can have it.
+/// Returns why a condition key is never set, or `None` if it's set for some requests.
 fn reason_never_set(condition_key: &str) -> Option<&'static str> {
     match ConditionKeySupport::for_name(condition_key) {
         ConditionKeySupport::Supported => None,

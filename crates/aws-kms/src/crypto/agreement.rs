@@ -48,19 +48,22 @@ impl Kms {
     ) -> Result<Value, Exception> {
         let algorithm = &input.key_agreement_algorithm;
         let key = self.find_for_usage(call, &input.key_id, KeyUsage::KeyAgreement, algorithm)?;
-        let peer_point = parse_ec_point(&input.public_key.0, key.core.spec)?;
+        let peer_point = parse_ec_point(&input.public_key.0, key.properties.spec)?;
 
-        let name = key.current_material_name()?;
-        let hsm = self.hsm_for(&key.core)?;
-        let secret = ecdh(&hsm, &name, peer_point).map_err(|error| match error.code {
+        let key_name = key.current_material_name()?;
+        let hsm = self.hsm_for(&key.properties)?;
+        let secret = ecdh(&hsm, &key_name, peer_point).map_err(|error| match error.code {
             ReturnCode::MECHANISM_PARAM_INVALID => {
                 errors::validation("PublicKey isn't a point of the key's curve.")
             }
             _ => hsm_exception(&key, error),
         })?;
 
-        let mut response =
-            json!({"KeyId": key.arn(), "KeyAgreementAlgorithm": algorithm, "KeyOrigin": key.core.origin});
+        let mut response = json!({
+            "KeyId": key.arn(),
+            "KeyAgreementAlgorithm": algorithm,
+            "KeyOrigin": key.properties.origin,
+        });
         add_secret(&mut response, "SharedSecret", &secret, input.recipient.as_ref())?;
         Ok(response)
     }
@@ -73,10 +76,10 @@ impl Kms {
         let algorithm = &input.encapsulation_algorithm;
         let key = self.find_for_usage(call, &input.key_id, KeyUsage::EncapsulateDecapsulate, algorithm)?;
 
-        let name = key.current_material_name()?.as_class(ObjectClass::PublicKey);
-        let hsm = self.hsm_for(&key.core)?;
+        let key_name = key.current_material_name()?.as_class(ObjectClass::PublicKey);
+        let hsm = self.hsm_for(&key.properties)?;
         let (secret, ciphertext) =
-            ml_kem_encapsulate(&hsm, &name).map_err(|error| hsm_exception(&key, error))?;
+            ml_kem_encapsulate(&hsm, &key_name).map_err(|error| hsm_exception(&key, error))?;
 
         Ok(json!({
             "KeyId": key.arn(),
@@ -94,12 +97,12 @@ impl Kms {
         let algorithm = &input.encapsulation_algorithm;
         let key = self.find_for_usage(call, &input.key_id, KeyUsage::EncapsulateDecapsulate, algorithm)?;
         let ciphertext = &input.shared_secret_ciphertext_blob.0;
-        check_ml_kem_ciphertext_len(key.core.spec, ciphertext.len())?;
+        check_ml_kem_ciphertext_len(key.properties.spec, ciphertext.len())?;
 
-        let name = key.current_material_name()?;
-        let hsm = self.hsm_for(&key.core)?;
+        let key_name = key.current_material_name()?;
+        let hsm = self.hsm_for(&key.properties)?;
         let secret =
-            ml_kem_decapsulate(&hsm, &name, ciphertext).map_err(|error| hsm_exception(&key, error))?;
+            ml_kem_decapsulate(&hsm, &key_name, ciphertext).map_err(|error| hsm_exception(&key, error))?;
 
         Ok(json!({"KeyId": key.arn(), "SharedSecret": base64(&secret), "EncapsulationAlgorithm": algorithm}))
     }
@@ -150,6 +153,8 @@ fn shared_secret_template() -> Attributes {
         .with(A::EXTRACTABLE, true)
 }
 
+/// Checks that a ciphertext has the length that FIPS 203 (table 3) defines for the parameter set. `spec` must
+/// be an ML-KEM spec.
 fn check_ml_kem_ciphertext_len(spec: KeySpec, len: usize) -> Result<(), Exception> {
     let expected_len = match spec {
         KeySpec::MlKem512 => 768,

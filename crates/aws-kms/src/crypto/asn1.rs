@@ -3,7 +3,7 @@
 use der::asn1::AnyRef;
 use der::{Encode, Tag, TagNumber};
 
-/// The encoded object identifier id-data, the content type of arbitrary bytes.
+/// The object identifier id-data (1.2.840.113549.1.7.1) in DER: the content type of arbitrary bytes.
 pub(super) const ID_DATA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01";
 
 /// Encodes an element whose content is the concatenation of `parts`.

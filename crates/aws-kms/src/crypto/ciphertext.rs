@@ -1,11 +1,11 @@
-//! The two formats of ciphertexts from symmetric keys.
+//! The two ciphertext formats of symmetric keys: [`Format::Cms`], and the older [`Format::Compact`].
 //!
-//! Both formats contain the ID of the key material, and the output of the cluster's AES-256-GCM: the IV (12
-//! bytes), the encrypted data, and the tag (16 bytes). The additional authenticated data isn't part of the
-//! ciphertext. It consists of the format, the material's ID, the key's ID, and the encryption context.
+//! Both formats contain the ID of the key material, and the output of the HSM cluster's AES-256-GCM: the IV
+//! (12 bytes), the encrypted data, and the tag (16 bytes). The additional authenticated data isn't part of
+//! the ciphertext. It consists of the format, the material's ID, the key's ID, and the encryption context.
 //!
 //! [`Format::Cms`] has the same length and outer structure as AWS's ciphertexts, because programs rely on
-//! both:
+//! that length and structure:
 //!
 //! | bytes | content |
 //! |---|---|
@@ -13,7 +13,7 @@
 //! | 32 | the material's ID |
 //! | 17 | `01`, and padding |
 //! | 4 | the length of the rest |
-//! | | EncryptedData (RFC 5652 section 8) with the IV, 11 bytes of padding, the data and the tag |
+//! | rest | EncryptedData (RFC 5652 section 8) with the IV, 11 bytes of padding, the data and the tag |
 //!
 //! The padding is a digest of the IV. The parser accepts only the exact bytes that [`encode`] produces, so a
 //! change to any bit is detected.
@@ -35,12 +35,14 @@ const CONTENT_PADDING_LEN: usize = 11;
 /// The number of bytes between the material's ID and the DER: `01`, the padding, and the length field.
 const HEADER_TAIL_LEN: usize = 1 + HEADER_PADDING_LEN + 4;
 
-// The constant elements of the EncryptedData, in DER: two object identifiers, the version, and the length of
-// GCM's tag.
+/// The object identifier id-encryptedData (1.2.840.113549.1.7.6), in DER.
 const ID_ENCRYPTED_DATA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x06";
+/// The object identifier id-aes256-GCM (2.16.840.1.101.3.4.1.46), in DER.
 const ID_AES256_GCM: &[u8] = b"\x06\x09\x60\x86\x48\x01\x65\x03\x04\x01\x2e";
+/// The version of the EncryptedData: `INTEGER 0`, in DER.
 const VERSION_0: &[u8] = &[2, 1, 0];
-const GCM_TAG_LEN: &[u8] = &[2, 1, 16];
+/// The length of GCM's tag: `INTEGER 16`, in DER.
+const ENCODED_TAG_LEN: &[u8] = &[2, 1, 16];
 
 /// A parsed ciphertext of a symmetric key.
 #[derive(Debug, PartialEq, Eq)]
@@ -48,7 +50,8 @@ pub(crate) struct Ciphertext {
     pub(crate) format: Format,
     /// The ID of the key material that encrypted the data, in hexadecimal.
     pub(crate) material_id: String,
-    /// The output of the cluster's AES-GCM, or of the proxy for a key in an external key store.
+    /// The IV, the encrypted data and the tag. For a key in an external key store, this is instead the output
+    /// of the second encryption, by the external key manager.
     pub(crate) sealed: Vec<u8>,
 }
 
@@ -69,12 +72,12 @@ pub(crate) enum ContentKind {
     DataKeyOfLength = 1,
     /// Data from `Encrypt` or `ReEncrypt`.
     Plaintext = 2,
-    /// A data key or the private key of a data key pair that was requested with a key spec.
+    /// A data key that was requested with `KeySpec`, or the private key of a data key pair.
     DataKeyOfSpec = 3,
 }
 
 impl Ciphertext {
-    /// Parses a ciphertext. Returns `None` if it has neither format, like the ciphertext of an RSA key.
+    /// Parses a ciphertext. Returns `None` if it has neither format, as is the case for an RSA ciphertext.
     pub(crate) fn parse(blob: &[u8]) -> Option<Self> {
         Self::parse_cms(blob).or_else(|| Self::parse_compact(blob))
     }
@@ -84,7 +87,8 @@ impl Ciphertext {
     /// Such a ciphertext is almost certainly corrupt. However, one in a billion material IDs makes a valid
     /// compact ciphertext start the same way.
     pub(crate) fn may_be_corrupt_cms(&self) -> bool {
-        // The compact format shares the prefix's first byte, and reads the rest as the start of the ID.
+        // Both formats start with `01`. The compact parser has read the other four bytes of a CMS prefix as
+        // the start of the material's ID, so that is where to look for them.
         self.format == Format::Compact
             && ContentKind::ALL.iter().any(|kind| self.material_id.starts_with(&hex(&kind.prefix()[1..])))
     }
@@ -95,13 +99,15 @@ impl Ciphertext {
         let (material_id, rest) = rest.split_at_checked(ID_LEN)?;
         let material_id = hex(material_id);
 
-        // The path leads through ContentInfo, its `content` and EncryptedData to the EncryptedContentInfo.
-        let content_info = nested_content(rest.get(HEADER_TAIL_LEN..)?, &[0, 1, 0, 1])?;
-        let iv = nested_content(content_info, &[1, 1, 0])?;
-        let encrypted = nested_content(content_info, &[2])?.get(CONTENT_PADDING_LEN..)?;
+        // The indexes select the ContentInfo, its `content`, the EncryptedData, and its EncryptedContentInfo.
+        let encrypted_content_info = nested_content(rest.get(HEADER_TAIL_LEN..)?, &[0, 1, 0, 1])?;
+        // The IV is the first parameter of `contentEncryptionAlgorithm`. `encryptedContent` is the third
+        // field.
+        let iv = nested_content(encrypted_content_info, &[1, 1, 0])?;
+        let encrypted = nested_content(encrypted_content_info, &[2])?.get(CONTENT_PADDING_LEN..)?;
         let sealed = [iv, encrypted].concat();
 
-        // Encoding the parts again verifies every byte that the parser skipped.
+        // The parser has skipped many bytes. Encoding the result again and comparing it verifies those too.
         if encode(kind, &material_id, &sealed) != blob {
             return None;
         }
@@ -123,6 +129,7 @@ impl Format {
         key_id: &str,
         context: &EncryptionContext,
     ) -> Vec<u8> {
+        // The first byte identifies the format, so that a ciphertext can't be converted to the other one.
         let mut data = match self {
             Self::Compact => vec![1],
             Self::Cms(kind) => vec![2, kind as u8],
@@ -149,6 +156,7 @@ impl ContentKind {
         if call.input["NumberOfBytes"].is_null() { Self::DataKeyOfSpec } else { Self::DataKeyOfLength }
     }
 
+    /// Returns the first five bytes of a ciphertext in [`Format::Cms`].
     fn prefix(self) -> [u8; 5] {
         [1, 2, self as u8, 0, 0x78]
     }
@@ -163,7 +171,7 @@ pub(crate) fn encode(kind: ContentKind, material_id: &str, sealed: &[u8]) -> Vec
     let padding = Sha256::digest(iv);
     let (header_padding, content_padding) = padding.split_at(HEADER_PADDING_LEN);
 
-    let gcm_params = sequence(&[&octet_string(iv), GCM_TAG_LEN]);
+    let gcm_params = sequence(&[&octet_string(iv), ENCODED_TAG_LEN]);
     let algorithm = sequence(&[ID_AES256_GCM, &gcm_params]);
     let content = implicit_octets(0, &[&content_padding[..CONTENT_PADDING_LEN], encrypted]);
     let encrypted_data = sequence(&[VERSION_0, &sequence(&[ID_DATA, &algorithm, &content])]);

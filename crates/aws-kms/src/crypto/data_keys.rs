@@ -81,13 +81,15 @@ impl Kms {
         let len = match (input.number_of_bytes, input.key_spec.as_deref()) {
             (Some(len), None) => len,
             (None, Some("AES_128")) => 16,
+            // The only other `KeySpec` that the API's model accepts is `AES_256`.
             (None, Some(_)) => 32,
             _ => return Err(errors::validation("Please specify either number of bytes or key spec.")),
         };
         let context = &input.encryption_context;
         let key = self.find_encryption_key(call, &input.key_id, call.operation, SYMMETRIC, context)?;
 
-        let data_key = self.hsm_for(&key.core)?.random(len).map_err(|error| hsm_exception(&key, error))?;
+        let data_key =
+            self.hsm_for(&key.properties)?.random(len).map_err(|error| hsm_exception(&key, error))?;
         let encrypted = self.encrypt_with_key(call, &key, SYMMETRIC, context, &data_key)?;
 
         let response = json!({
@@ -116,21 +118,21 @@ impl Kms {
         self.new_data_key_pair(call, &input).map(|(response, _)| response)
     }
 
-    /// Generates a data key pair, and encrypts its private key. Returns the response without the plaintext
-    /// private key, and that plaintext.
+    /// Generates a data key pair, and encrypts its private key. Returns the response, which has only the
+    /// encrypted private key, and separately the plaintext private key.
     fn new_data_key_pair(
         &self,
         call: &ApiCall<'_>,
         input: &DataKeyPairInput,
     ) -> Result<(Value, Blob), Exception> {
-        // SM2 is the only value in the model that isn't a `KeySpec`.
+        // The API's model has already rejected unknown specs, so parsing can fail only for SM2.
         let spec: KeySpec = input.key_pair_spec.parse().map_err(|_| {
             errors::unsupported("KeyPairSpec SM2 isn't supported: use one such as ECC_NIST_P256.")
         })?;
 
         let context = &input.encryption_context;
         let key = self.find_encryption_key(call, &input.key_id, call.operation, SYMMETRIC, context)?;
-        if key.core.store.is_some() {
+        if key.properties.store.is_some() {
             return Err(errors::unsupported(format!(
                 "{} is in a custom key store, whose keys can't encrypt data key pairs: use a key with origin \
                  AWS_KMS.",
@@ -180,7 +182,7 @@ impl Kms {
     }
 }
 
-/// Generates a key pair as session objects, exports it, and deletes the objects.
+/// Generates a key pair as temporary objects in the cluster, exports it, and deletes the objects.
 fn generate_exported_pair(hsm: &Hsm, spec: KeySpec) -> HsmResult<ExportedKeyPair> {
     let (mechanism, attributes) = spec.generation_parameters();
     let private =
@@ -208,8 +210,8 @@ fn export_pair(hsm: &Hsm, spec: KeySpec, private_key: Handle) -> HsmResult<Expor
     Ok(ExportedKeyPair { public, private })
 }
 
-/// Exports an extractable private key. Only wrapping produces the key's encoding, so the node wraps the key
-/// with a temporary AES key, and then decrypts the result as plain data.
+/// Exports an extractable private key as PKCS#8. PKCS#11 produces that encoding only when it wraps a key, so
+/// the cluster wraps the key with a temporary AES key, and then decrypts the result as plain data.
 fn export_private_key(hsm: &Hsm, private_key: Handle) -> HsmResult<Blob> {
     let template = session_template(ObjectClass::SecretKey)
         .with(A::KEY_TYPE, KeyType::Aes.to_ck())
@@ -233,6 +235,7 @@ fn wrap_and_decrypt(hsm: &Hsm, wrapping_key: Handle, key: Handle) -> HsmResult<B
     Ok(hsm.send(Route::Of(wrapping_key), &decrypt)?.into_bytes()?)
 }
 
+/// Returns the template of a session object, which the cluster doesn't store persistently.
 fn session_template(class: ObjectClass) -> Attributes {
     Attributes::new().with(A::CLASS, class.to_ck()).with(A::TOKEN, false)
 }

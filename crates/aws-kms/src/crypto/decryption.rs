@@ -33,14 +33,15 @@ pub(super) struct DecryptionRequest<'a> {
 /// The key that will decrypt a ciphertext, after the caller has been authorized to use it.
 pub(super) struct Decryptor {
     pub(super) key: ResolvedKey,
-    /// The version of a symmetric key's material that encrypted the ciphertext. It's `None` for an RSA key.
+    /// The version of a symmetric key's material that encrypted the ciphertext. It's `None` for an RSA key,
+    /// and if the ciphertext is ignored.
     pub(super) material: Option<Material>,
-    /// The parsed ciphertext of a symmetric key. It's `None` for an RSA key.
+    /// The parsed ciphertext of a symmetric key. It's `None` in the same cases as `material`.
     parsed: Option<Ciphertext>,
 }
 
 impl DecryptionRequest<'_> {
-    fn blob(&self) -> Result<&Blob, Exception> {
+    fn ciphertext_bytes(&self) -> Result<&Blob, Exception> {
         let Bytes(blob) = self.ciphertext.ok_or_else(|| errors::validation("CiphertextBlob is missing."))?;
         Ok(blob)
     }
@@ -74,25 +75,28 @@ impl Kms {
         let key = self.authorize(call, &state, &place, action, rule, &request.request_context())?;
         check_usage(call, &key, KeyUsage::EncryptDecrypt, algorithm)?;
 
-        let material = key.core.materials.iter().find(|material| material.id == parsed.material_id).cloned();
+        let material =
+            key.properties.materials.iter().find(|material| material.id == parsed.material_id).cloned();
         Ok(Decryptor { key, material, parsed: Some(parsed) })
     }
 
-    /// Parses a ciphertext, and finds the symmetric key that encrypted it. If the request names a key, the
-    /// two keys must be the same.
+    /// Parses a ciphertext, and returns it with the account, region and ID of the symmetric key that
+    /// encrypted it. If the request also names a key, the two keys must be the same.
     fn identify_symmetric_key(
         &self,
         call: &ApiCall<'_>,
         state: &State,
         request: &DecryptionRequest<'_>,
     ) -> Result<(KeyPlace, Ciphertext), Exception> {
-        let parsed = Ciphertext::parse(request.blob()?);
+        let parsed = Ciphertext::parse(request.ciphertext_bytes()?);
         let actual = parsed.as_ref().and_then(|parsed| key_of_ciphertext(state, call.caller, parsed));
 
         if let Some(key_id) = request.key_id {
             let named = match resolve(state, call.caller, key_id, KeyIdForms::IdOrAlias) {
                 Ok(named) => named,
-                // For a key in another region, AWS reports the ciphertext's unknown key, not the invalid ARN.
+                // The ARN is invalid here, for example because it's from another region, and the ciphertext's
+                // key is unknown too. AWS reports the unknown key in this case, so that error takes
+                // precedence.
                 Err(_) if key_id.contains(":key/") && parsed.is_some() && actual.is_none() => {
                     return Err(unknown_key());
                 }
@@ -100,7 +104,8 @@ impl Kms {
             };
 
             if !actual.as_ref().is_some_and(|actual| is_named_key(actual, &named, key_id)) {
-                // If the named key doesn't exist or the caller may not use it, that error takes precedence.
+                // The request names the wrong key. Authorize that key first, because an error about its
+                // existence or the caller's permission takes precedence.
                 self.authorize(
                     call,
                     state,
@@ -128,42 +133,47 @@ impl Kms {
         decryptor: &Decryptor,
         request: &DecryptionRequest<'_>,
     ) -> Result<Blob, Exception> {
-        let blob = request.blob()?;
+        let ciphertext_bytes = request.ciphertext_bytes()?;
         let key = &decryptor.key;
-        let hsm = self.hsm_for(&key.core)?;
+        let hsm = self.hsm_for(&key.properties)?;
 
+        // Without a parsed ciphertext, the key is an RSA key.
         let Decryptor { material: Some(material), parsed: Some(parsed), .. } = decryptor else {
-            let name = key.current_material_name()?.as_class(ObjectClass::PrivateKey);
+            let key_name = key.current_material_name()?.as_class(ObjectClass::PrivateKey);
             return hsm
-                .decrypt(&name, &oaep_mechanism(request.algorithm), blob)
+                .decrypt(&key_name, &oaep_mechanism(request.algorithm), ciphertext_bytes)
                 .map_err(|error| decryption_exception(key, error));
         };
 
         // Earlier releases wrote the compact format, and accepted encryption contexts that AWS rejects. Their
-        // ciphertexts must stay readable.
+        // ciphertexts must stay readable, so the context is validated only for the newer format.
         if parsed.format != Format::Compact {
             check_encryption_context(SYMMETRIC, request.context)?;
         }
 
-        let aad = parsed.format.additional_data(&material.id, &key.core.id, request.context);
-        let name = key.material_name(material);
-        if key.core.external_id.is_none() {
-            return hsm.open(&name, &aad, &parsed.sealed).map_err(|error| decryption_exception(key, error));
+        let aad = parsed.format.additional_data(&material.id, &key.properties.id, request.context);
+        let key_name = key.material_name(material);
+        if key.properties.external_id.is_none() {
+            return hsm
+                .open(&key_name, &aad, &parsed.sealed)
+                .map_err(|error| decryption_exception(key, error));
         }
 
-        // A key in an external key store encrypts twice. The proxy removes the outer layer.
+        // A key in an external key store encrypts twice. The external key manager removes the outer layer,
+        // and then the cluster removes the inner one.
         let sealed = self.decrypt_externally(call, key, &aad, &parsed.sealed)?;
-        hsm.open(&name, &aad, &sealed).map_err(|error| match error.code {
+        hsm.open(&key_name, &aad, &sealed).map_err(|error| match error.code {
             ReturnCode::ENCRYPTED_DATA_INVALID => errors::invalid_state(WRONG_PLAINTEXT),
             _ => decryption_exception(key, error),
         })
     }
 }
 
-/// Returns whether `actual` is the key that the request's `key_id` names. `key_id` has resolved to `named`.
+/// Returns whether the ciphertext's key, `actual`, is the one that the request asks for. `key_id` is the
+/// identifier in the request, and `named` is the key that it resolves to.
 ///
-/// An identifier that isn't an ARN resolves in the caller's account, but it also matches another account's
-/// key with the same key ID.
+/// An identifier that isn't an ARN resolves in the caller's account. It's also accepted if the ciphertext's
+/// key has the same key ID but belongs to another account.
 fn is_named_key(actual: &KeyPlace, named: &KeyPlace, key_id: &str) -> bool {
     actual == named || (actual.id == named.id && !key_id.starts_with("arn:"))
 }

@@ -1,4 +1,5 @@
-//! `Encrypt`, `Decrypt` and `ReEncrypt`. [`super::decryption`] finds the key of a ciphertext and decrypts.
+//! The operations `Encrypt`, `Decrypt` and `ReEncrypt`. The steps of a decryption are in
+//! [`super::decryption`].
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -77,7 +78,7 @@ impl Kms {
         let algorithm = input.encryption_algorithm.as_deref().unwrap_or(SYMMETRIC);
         let context = &input.encryption_context;
         let key = self.find_encryption_key(call, &input.key_id, "Encrypt", algorithm, context)?;
-        check_plaintext_len(key.core.spec, algorithm, input.plaintext.0.len())?;
+        check_plaintext_len(key.properties.spec, algorithm, input.plaintext.0.len())?;
 
         let encrypted = self.encrypt_with_key(call, &key, algorithm, context, &input.plaintext.0)?;
         Ok(json!({
@@ -91,7 +92,7 @@ impl Kms {
         let request = DecryptionRequest {
             action: "Decrypt",
             ciphertext: input.ciphertext_blob.as_ref(),
-            ignores_ciphertext: input.dry_run && !input.dry_run_modifiers.is_empty(),
+            ignores_ciphertext: ignores_ciphertext(input.dry_run, &input.dry_run_modifiers),
             context: &input.encryption_context,
             key_id: input.key_id.as_deref(),
             algorithm: input.encryption_algorithm.as_deref().unwrap_or(SYMMETRIC),
@@ -115,7 +116,7 @@ impl Kms {
         let source = DecryptionRequest {
             action: "ReEncryptFrom",
             ciphertext: input.ciphertext_blob.as_ref(),
-            ignores_ciphertext: input.dry_run && !input.dry_run_modifiers.is_empty(),
+            ignores_ciphertext: ignores_ciphertext(input.dry_run, &input.dry_run_modifiers),
             context: &input.source_encryption_context,
             key_id: input.source_key_id.as_deref(),
             algorithm: input.source_encryption_algorithm.as_deref().unwrap_or(SYMMETRIC),
@@ -131,7 +132,7 @@ impl Kms {
         }
 
         let plaintext = self.decrypt_with(call, &decryptor, &source)?;
-        check_plaintext_len(destination.core.spec, algorithm, plaintext.len())?;
+        check_plaintext_len(destination.properties.spec, algorithm, plaintext.len())?;
         let encrypted = self.encrypt_with_key(call, &destination, algorithm, context, &plaintext)?;
 
         let mut response = json!({
@@ -183,26 +184,33 @@ impl Kms {
         plaintext: &Blob,
     ) -> Result<Encrypted, Exception> {
         let material = key.current_material()?;
-        let name = key.material_name(material);
-        let hsm = self.hsm_for(&key.core)?;
+        let key_name = key.material_name(material);
+        let hsm = self.hsm_for(&key.properties)?;
 
         if algorithm != SYMMETRIC {
             let ciphertext = hsm
-                .encrypt(&name.as_class(ObjectClass::PublicKey), &oaep_mechanism(algorithm), plaintext)
+                .encrypt(&key_name.as_class(ObjectClass::PublicKey), &oaep_mechanism(algorithm), plaintext)
                 .map_err(|error| hsm_exception(key, error))?;
             return Ok(Encrypted { ciphertext: ciphertext.to_vec(), material_id: None });
         }
 
         let kind = ContentKind::for_call(call);
-        let aad = Format::Cms(kind).additional_data(&material.id, &key.core.id, context);
-        let mut sealed = hsm.seal(&name, &aad, plaintext).map_err(|error| hsm_exception(key, error))?;
-        if key.core.external_id.is_some() {
+        let aad = Format::Cms(kind).additional_data(&material.id, &key.properties.id, context);
+        let mut sealed = hsm.seal(&key_name, &aad, plaintext).map_err(|error| hsm_exception(key, error))?;
+        // A key in an external key store encrypts twice: the external key manager adds the outer layer.
+        if key.properties.external_id.is_some() {
             sealed = self.encrypt_externally(call, key, &aad, &sealed)?;
         }
 
         let ciphertext = ciphertext::encode(kind, &material.id, &sealed);
         Ok(Encrypted { ciphertext, material_id: Some(material.id.clone()) })
     }
+}
+
+/// Returns whether a request is a dry run with `IGNORE_CIPHERTEXT`. That is the only modifier in the API's
+/// model, so any entry in the list is that one.
+fn ignores_ciphertext(is_dry_run: bool, modifiers: &[String]) -> bool {
+    is_dry_run && !modifiers.is_empty()
 }
 
 pub(super) fn check_encryption_context(
@@ -233,8 +241,8 @@ pub(super) fn check_encryption_context(
     Ok(())
 }
 
-/// Checks that a plaintext fits into one RSAES-OAEP block (RFC 8017 section 7.1.1). For symmetric keys, the
-/// model already limits the length.
+/// Checks that a plaintext fits into one RSAES-OAEP block (RFC 8017 section 7.1.1). Symmetric keys need no
+/// check, because the API's model already limits the length.
 fn check_plaintext_len(spec: KeySpec, algorithm: &str, len: usize) -> Result<(), Exception> {
     let modulus_len = match spec {
         KeySpec::Rsa2048 => 256,

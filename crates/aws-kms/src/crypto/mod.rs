@@ -22,8 +22,8 @@ use crate::keys::specs::KeyUsage;
 use crate::{Kms, errors};
 
 impl Kms {
-    /// Finds the key for a cryptographic operation without an encryption context, and checks that the key has
-    /// `usage` and supports `algorithm`.
+    /// Finds the key for a cryptographic operation that takes no encryption context, and authorizes the
+    /// caller. Fails unless the key has `usage` and supports `algorithm`.
     fn find_for_usage(
         &self,
         call: &ApiCall<'_>,
@@ -44,21 +44,21 @@ fn check_usage(
     usage: KeyUsage,
     algorithm: &str,
 ) -> Result<(), Exception> {
-    let core = &key.core;
-    if core.usage != usage {
+    let properties = &key.properties;
+    if properties.usage != usage {
         return Err(errors::invalid_key_usage(format!(
             "{} key usage is {} which is not valid for {}. Use a key with {usage}.",
             key.arn(),
-            core.usage,
+            properties.usage,
             call.operation
         )));
     }
 
-    let algorithms = core.spec.algorithms(usage);
+    let algorithms = properties.spec.algorithms(usage);
     if !algorithms.contains(&algorithm) {
         return Err(errors::invalid_key_usage(format!(
             "Algorithm {algorithm} is incompatible with key spec {}. Use {}.",
-            core.spec,
+            properties.spec,
             algorithms.join(", ")
         )));
     }

@@ -4,6 +4,9 @@
 //! attestation": <https://docs.aws.amazon.com/enclaves/latest/user/verify-root.html>). The encrypted secret
 //! is a CMS EnvelopedData (RFC 5652 section 6.1) with RSAES-OAEP and AES-256-CBC. Strongroom doesn't verify
 //! the document's signature, because enclaves in tests have no hardware that could sign it.
+//!
+//! The document also has the platform configuration registers (PCRs) that identify the enclave's software.
+//! Key policies can test them with the condition keys `kms:RecipientAttestation:…`, through [`attested_pcr`].
 
 use ciborium::Value as Cbor;
 use der::Tag;
@@ -25,12 +28,19 @@ const AES_BLOCK_LEN: usize = 16;
 /// The maximum nesting depth of the CBOR in an attestation document.
 const MAX_CBOR_DEPTH: usize = 16;
 
-// The constant elements of the EnvelopedData, in DER: five object identifiers, and a version number.
-const ID_ENVELOPED_DATA: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 3];
-const ID_RSAES_OAEP: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 7];
-const ID_MGF1: &[u8] = &[6, 9, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 8];
-const ID_SHA256: &[u8] = &[6, 9, 0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2, 1];
-const ID_AES256_CBC: &[u8] = &[6, 9, 0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1, 0x2a];
+// The object identifiers in the EnvelopedData, in DER.
+/// id-envelopedData, 1.2.840.113549.1.7.3.
+const ID_ENVELOPED_DATA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x03";
+/// id-RSAES-OAEP, 1.2.840.113549.1.1.7.
+const ID_RSAES_OAEP: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x07";
+/// id-mgf1, 1.2.840.113549.1.1.8.
+const ID_MGF1: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x08";
+/// id-sha256, 2.16.840.1.101.3.4.2.1.
+const ID_SHA256: &[u8] = b"\x06\x09\x60\x86\x48\x01\x65\x03\x04\x02\x01";
+/// id-aes256-CBC, 2.16.840.1.101.3.4.1.42.
+const ID_AES256_CBC: &[u8] = b"\x06\x09\x60\x86\x48\x01\x65\x03\x04\x01\x2a";
+
+/// The version of the EnvelopedData and of its recipient: `INTEGER 2`, in DER.
 const VERSION_2: &[u8] = &[2, 1, 2];
 
 /// The `Recipient` member of a request. Its `KeyEncryptionAlgorithm` isn't read, because that member is
@@ -104,9 +114,9 @@ fn attested_public_key(document: &[u8]) -> Option<PublicKey> {
     PublicKey::from_public_key_der(der).ok()
 }
 
-/// Returns a platform configuration register (PCR) of an attestation document, in hexadecimal. `name` is the
-/// part of a condition key after `kms:RecipientAttestation:`, in lower case.
-pub(crate) fn measurement(document: &[u8], name: &str) -> Option<String> {
+/// Returns the value of a PCR in an attestation document, in hexadecimal. `name` is the part of a condition
+/// key after `kms:RecipientAttestation:`, in lower case, such as `pcr8`.
+pub(crate) fn attested_pcr(document: &[u8], name: &str) -> Option<String> {
     let (bank, index) = if name == "imagesha384" {
         // PCR 0 holds the digest of the enclave image.
         ("pcrs", "0")
@@ -155,8 +165,9 @@ fn enveloped_data(encrypted_key: &[u8], iv: &[u8], encrypted_content: &[u8]) -> 
         sequence(&[VERSION_2, &key_identifier, &key_algorithm, &octet_string(encrypted_key)]);
 
     let content_algorithm = sequence(&[ID_AES256_CBC, &octet_string(iv)]);
-    let content_info = sequence(&[ID_DATA, &content_algorithm, &implicit_octets(0, &[encrypted_content])]);
+    let encrypted_content_info =
+        sequence(&[ID_DATA, &content_algorithm, &implicit_octets(0, &[encrypted_content])]);
 
-    let enveloped = sequence(&[VERSION_2, &element(Tag::Set, &[&recipient_info]), &content_info]);
+    let enveloped = sequence(&[VERSION_2, &element(Tag::Set, &[&recipient_info]), &encrypted_content_info]);
     sequence(&[ID_ENVELOPED_DATA, &explicit(0, &enveloped)])
 }

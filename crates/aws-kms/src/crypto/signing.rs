@@ -56,13 +56,14 @@ impl Kms {
     pub(crate) fn sign(&self, call: &ApiCall<'_>, input: SignInput) -> Result<Value, Exception> {
         let signer = self.find_signer(call, &input)?;
 
-        // A fault plan can request an unusual but valid signature, which may take several attempts.
+        // A test can request a valid signature of a rare form, such as one with a leading zero. In that case
+        // the message is signed repeatedly until such a signature comes up.
         let signature = UnusualAnswer::sign(call.caller.chosen_signature, signer.mechanism.kind, || {
             self.sign_message(&signer, &input.message.0)
         })?;
 
-        // The cluster returns an ECDSA signature as `r` and `s`, and the API returns DER.
-        let signature = match signer.key.core.spec.family() {
+        // The cluster returns an ECDSA signature as `r` followed by `s`, but the API requires DER.
+        let signature = match signer.key.properties.spec.family() {
             Family::Ec => ecdsa_der(&signature)
                 .ok_or_else(|| errors::internal("The cluster returned a malformed signature."))?,
             _ => signature.to_vec(),
@@ -77,7 +78,7 @@ impl Kms {
     pub(crate) fn verify(&self, call: &ApiCall<'_>, input: SignInput) -> Result<Value, Exception> {
         let signer = self.find_signer(call, &input)?;
 
-        let spec = signer.key.core.spec;
+        let spec = signer.key.properties.spec;
         let signature = match spec.family() {
             Family::Ec => ecdsa_numbers(&input.signature.0, spec.curve_bits()).ok_or_else(wrong_signature)?,
             _ => input.signature.0.clone(),
@@ -127,25 +128,25 @@ impl Kms {
     }
 
     fn sign_message(&self, signer: &Signer, message: &Blob) -> Result<Blob, Exception> {
-        let name = signer.key.current_material_name()?;
-        let hsm = self.hsm_for(&signer.key.core)?;
-        hsm.sign(&name, &signer.mechanism, message, signer.is_digested)
+        let key_name = signer.key.current_material_name()?;
+        let hsm = self.hsm_for(&signer.key.properties)?;
+        hsm.sign(&key_name, &signer.mechanism, message, signer.is_digested)
             .map_err(|error| hsm_exception(&signer.key, error))
     }
 
-    /// Has the cluster verify a signature or a MAC.
+    /// Verifies a signature or a MAC in the cluster.
     fn is_valid_signature(
         &self,
         signer: &Signer,
         message: &Blob,
         signature: &Blob,
     ) -> Result<bool, Exception> {
-        let mut name = signer.key.current_material_name()?;
-        if signer.key.core.spec.is_asymmetric() {
-            name = name.as_class(ObjectClass::PublicKey);
+        let mut key_name = signer.key.current_material_name()?;
+        if signer.key.properties.spec.is_asymmetric() {
+            key_name = key_name.as_class(ObjectClass::PublicKey);
         }
 
-        let result = self.hsm_for(&signer.key.core)?.with_key(&name, |key| Request::Verify {
+        let result = self.hsm_for(&signer.key.properties)?.with_key(&key_name, |key| Request::Verify {
             operation: Operation { key, mechanism: signer.mechanism.clone(), data: message.clone() },
             digested: signer.is_digested,
             signature: signature.clone(),
@@ -197,8 +198,8 @@ fn pss_mechanism(kind: MechanismType, hash: Hash) -> Mechanism {
 
 /// Returns whether the message replaces the digest that the algorithm would compute.
 ///
-/// Ed25519ph is the special case: it hashes a `DIGEST` again, and skips hashing only for a `PRE_HASH` (AWS
-/// KMS API Reference, "Sign", `MessageType`:
+/// Ed25519ph is a special case: it hashes a `DIGEST` again, and skips hashing only for a `PRE_HASH` (AWS KMS
+/// API Reference, "Sign", `MessageType`:
 /// <https://docs.aws.amazon.com/kms/latest/APIReference/API_Sign.html>).
 fn is_digested(algorithm: &str, message_type: &str) -> bool {
     match algorithm {
@@ -207,6 +208,8 @@ fn is_digested(algorithm: &str, message_type: &str) -> bool {
     }
 }
 
+/// Checks that `algorithm` accepts `message_type`. The China regions (`aws-cn`) accept fewer types for
+/// Ed25519ph.
 fn check_message_type(region: &Region, algorithm: &str, message_type: &str) -> Result<(), Exception> {
     let allowed: &[&str] = match algorithm {
         "ED25519_SHA_512" => &["RAW"],

@@ -30,7 +30,8 @@ impl Kms {
     /// Parses the custom tags of a new key, and removes the tag with the material from `tags`, so that the
     /// material is never stored as a tag.
     ///
-    /// Unless KMS is configured for tests, both tags are ordinary tags, as on AWS.
+    /// Unless KMS is configured for tests, both tags are ordinary tags, as on AWS. The daemon's setting
+    /// `fault_plans = true` turns on that configuration.
     pub(crate) fn take_custom_tags(
         &self,
         tags: &mut Vec<TagInput>,
@@ -75,13 +76,13 @@ fn check_id(id: &str, is_multi_region: bool) -> Result<(), ValueError> {
     check_text(&DECLARED_ID, id)
 }
 
-/// Parses the Base64 of a private key in DER, or of the raw bytes of a secret key.
+/// Parses Base64 that encodes either a private key in DER or the raw bytes of a secret key.
 fn parse_material(base64: &str, spec: KeySpec) -> Result<PlainMaterial, ValueError> {
     let bytes = Blob::from(Base64::decode_vec(base64.trim()).map_err(|_| ValueError::NotBase64)?);
     if spec.is_asymmetric() {
-        PlainMaterial::private(Some(spec), &bytes)
+        PlainMaterial::from_private_key(Some(spec), &bytes)
     } else {
-        PlainMaterial::secret(spec, bytes)
+        PlainMaterial::from_secret_key(spec, bytes)
     }
 }
 

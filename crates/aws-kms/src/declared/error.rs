@@ -1,4 +1,5 @@
-//! The errors for seed files, and for the single values with which a test declares a key.
+//! Errors in the keys that a test declares, either in a seed file (a YAML list of keys to create) or in the
+//! tags of `CreateKey`.
 
 use strongroom_aws::Exception;
 
@@ -17,7 +18,7 @@ pub enum SeedError {
         /// A description of the mistake in that line.
         problem: String,
     },
-    /// KMS failed while it created the keys.
+    /// KMS failed while creating the keys.
     #[error(transparent)]
     Kms(#[from] Exception),
 }
@@ -40,7 +41,7 @@ pub(super) enum ValueError {
     NotOneOf(Vec<&'static str>),
     #[error("must be a date, such as 2030-01-31")]
     NotDate,
-    /// The value breaks a length limit or a pattern of the API's model, which supplies the message.
+    /// The value violates a length limit or a pattern in the API's model. The string describes the violation.
     #[error("{0}")]
     ModelViolation(String),
     #[error("must be alias/ and a name without a colon")]

@@ -1,4 +1,4 @@
-//! Key material that a test supplies in plaintext, in a seed file or in a tag.
+//! Key material that a test supplies in plaintext, in a seed file or in a tag of `CreateKey`.
 
 use strongroom_aws::hsm::Hsm;
 use strongroom_client::Route;
@@ -9,7 +9,7 @@ use strongroom_wire::Request;
 use super::error::ValueError;
 use crate::keys::specs::KeySpec;
 use crate::keys::{material_id, material_template, store_material};
-use crate::records::KeyCore;
+use crate::records::SharedProperties;
 
 /// A validated secret key or private key, as the PKCS#11 attributes that create it in a cluster.
 #[derive(PartialEq)]
@@ -20,7 +20,7 @@ pub(crate) struct PlainMaterial {
 
 impl PlainMaterial {
     /// Accepts the raw bytes of an AES key or an HMAC key, if their length is right for `spec`.
-    pub(super) fn secret(spec: KeySpec, value: Blob) -> Result<Self, ValueError> {
+    pub(super) fn from_secret_key(spec: KeySpec, value: Blob) -> Result<Self, ValueError> {
         if value.len() as u64 != spec.secret_len() {
             return Err(ValueError::WrongSecretLength { len: value.len(), spec });
         }
@@ -28,7 +28,7 @@ impl PlainMaterial {
     }
 
     /// Parses a private key in PKCS#8, PKCS#1 or SEC 1. If `expected` is given, the key must have that spec.
-    pub(super) fn private(expected: Option<KeySpec>, der: &[u8]) -> Result<Self, ValueError> {
+    pub(super) fn from_private_key(expected: Option<KeySpec>, der: &[u8]) -> Result<Self, ValueError> {
         let Encoded::PrivateKey(pkcs8) = Encoded::detect(der) else {
             return Err(ValueError::NotPrivateKey);
         };
@@ -50,16 +50,17 @@ impl PlainMaterial {
         Ok(Self { spec, attributes })
     }
 
-    /// Stores the material in the cluster, and returns its ID. The ID is the same in every installation, so
-    /// ciphertexts from one run of the tests can be decrypted in another.
-    pub(super) fn store(&self, hsm: &Hsm, core: &KeyCore) -> HsmResult<String> {
-        store_material(hsm, core, |template| self.create_object(hsm, template))
+    /// Stores the material in the cluster, and returns its ID. The ID depends only on the material and on the
+    /// KMS key's ID, so ciphertexts from one test run can be decrypted in another.
+    pub(super) fn store(&self, hsm: &Hsm, properties: &SharedProperties) -> HsmResult<String> {
+        store_material(hsm, properties, |template| self.create_object(hsm, template))
     }
 
-    /// Returns the ID that [`Self::store`] would return. Computes it with a temporary session object.
-    pub(super) fn id(&self, hsm: &Hsm, core: &KeyCore) -> HsmResult<String> {
-        let object = self.create_object(hsm, material_template(core).with(A::TOKEN, false))?;
-        let id = material_id(hsm, core, object.handle);
+    /// Computes the ID that [`Self::store`] would return. The computation needs the key in the cluster, so
+    /// this creates a temporary object there, and destroys it again.
+    pub(super) fn compute_id(&self, hsm: &Hsm, properties: &SharedProperties) -> HsmResult<String> {
+        let object = self.create_object(hsm, material_template(properties).with(A::TOKEN, false))?;
+        let id = material_id(hsm, properties, object.handle);
         hsm.discard(object.handle);
         id
     }

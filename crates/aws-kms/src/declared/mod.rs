@@ -1,7 +1,8 @@
 //! Declared keys: keys whose IDs and material a test chooses, so that they are the same in every run.
 //!
-//! A test declares keys in a [seed file](seed_file), or with [special tags](custom_tags) in `CreateKey`. Once
-//! they are created, declared keys behave like all other keys.
+//! A test declares keys in a [seed file](seed_file), which is a YAML list of keys and aliases, or with
+//! [special tags](custom_tags) in `CreateKey`. Once they are created, declared keys behave like all other
+//! keys.
 
 mod custom_tags;
 mod error;
@@ -21,8 +22,8 @@ use crate::keys::lifecycle::check_new_key;
 use crate::keys::rotation::DEFAULT_ROTATION_DAYS;
 use crate::keys::specs::KeyOrigin;
 use crate::records::{
-    Alias, AliasPlace, Import, KeyCore, KeyPlace, KeyRecord, MULTI_REGION_PREFIX, Material, Rotation,
-    RotationType,
+    Alias, AliasPlace, Import, KeyPlace, KeyRecord, MULTI_REGION_PREFIX, Material, Rotation, RotationType,
+    SharedProperties,
 };
 use crate::state::Entry;
 pub(crate) use custom_tags::without_material;
@@ -48,7 +49,7 @@ impl Kms {
     /// [`SeedError::Invalid`] if a different key already has one of the IDs, and [`SeedError::Kms`] if the
     /// keys can't be stored.
     pub fn seed(&self, owner: &Caller, seed: &Seed) -> Result<Vec<String>, SeedError> {
-        self.check_current()?;
+        self.check_records_are_current()?;
         self.check_region(&owner.region)?;
         let _import_guard = self.import_lock.lock();
 
@@ -61,14 +62,14 @@ impl Kms {
 
         let call = ApiCall::new(owner, "CreateKey", &Value::Null, self.clock.now());
         let mut new_keys: Vec<_> = missing.iter().map(|key| key.to_records(owner, call.now)).collect();
-        let created = new_keys.iter_mut().zip(missing).try_for_each(|((record, core), key)| {
-            self.create_material(&call, &record.place, core, &key.materials)
+        let material_result = new_keys.iter_mut().zip(missing).try_for_each(|((record, properties), key)| {
+            self.create_material(&call, &record.place, properties, &key.materials)
         });
-        let outcome = created.and_then(|()| self.commit_seed(&call, &new_keys, seed));
+        let outcome = material_result.and_then(|()| self.commit_seed(&call, &new_keys, seed));
 
         if outcome.is_err() {
-            for (record, core) in new_keys {
-                self.delete_unrecorded_material(&record.place, core);
+            for (record, properties) in new_keys {
+                self.delete_unrecorded_material(&record.place, properties);
             }
         }
         Ok(outcome?)
@@ -76,22 +77,25 @@ impl Kms {
 
     /// Returns whether a key of the seed already exists. Fails if a different key has the same ID.
     fn seed_key_exists(&self, owner: &Caller, key: &SeedKey) -> Result<bool, SeedError> {
-        if !self.records.read().cores.contains_key(&key.id) {
+        if !self.records.read().properties_by_id.contains_key(&key.id) {
             return Ok(false);
         }
 
+        // Key IDs are unique across accounts and regions, so a key with this ID elsewhere is a conflict.
         let Some(existing) = lookup_key(&self.records.read(), &KeyPlace::for_caller(owner, &key.id)) else {
             let difference = format!("outside of account {} and region {}", owner.account, owner.region);
             return Err(key.conflict(&difference));
         };
-        let core = existing.core;
-        if core.spec != key.spec || core.usage != key.usage || core.origin != key.origin {
-            return Err(key.conflict(&format!("as {}, {}, {}", core.spec, core.usage, core.origin)));
+        let properties = existing.properties;
+        if properties.spec != key.spec || properties.usage != key.usage || properties.origin != key.origin {
+            return Err(
+                key.conflict(&format!("as {}, {}, {}", properties.spec, properties.usage, properties.origin))
+            );
         }
 
         for material in &key.materials {
-            let id = material.id(&*self.own_hsm()?, &core).map_err(own_cluster_exception)?;
-            if !core.materials.iter().any(|stored| stored.id == id) {
+            let id = material.compute_id(&*self.own_hsm()?, &properties).map_err(own_cluster_exception)?;
+            if !properties.materials.iter().any(|stored| stored.id == id) {
                 return Err(key.conflict("with other key material"));
             }
         }
@@ -102,14 +106,14 @@ impl Kms {
     fn commit_seed(
         &self,
         call: &ApiCall<'_>,
-        new_keys: &[(KeyRecord, KeyCore)],
+        new_keys: &[(KeyRecord, SharedProperties)],
         seed: &Seed,
     ) -> Result<Vec<String>, Exception> {
         self.change(|state| {
             let mut entries = Vec::new();
-            for (record, core) in new_keys {
+            for (record, properties) in new_keys {
                 check_new_key(state, &record.place)?;
-                entries.extend([Entry::Core(core.clone()), Entry::Key(Box::new(record.clone()))]);
+                entries.extend([Entry::Properties(properties.clone()), Entry::Key(Box::new(record.clone()))]);
             }
 
             let mut moved_aliases = Vec::new();
@@ -125,39 +129,40 @@ impl Kms {
         })
     }
 
-    /// Stores one version of a new key's declared material in the cluster, and adds it to `core`. The caller
-    /// must hold [`Self::import_lock`].
+    /// Stores one version of a new key's declared material in the cluster, and adds it to `properties`. The
+    /// caller must hold [`Self::import_lock`].
     pub(crate) fn add_plain_material(
         &self,
-        core: &mut KeyCore,
+        properties: &mut SharedProperties,
         plain: &PlainMaterial,
         now: Timestamp,
     ) -> Result<(), Exception> {
-        let id = plain.store(&*self.own_hsm()?, core).map_err(own_cluster_exception)?;
+        let id = plain.store(&*self.own_hsm()?, properties).map_err(own_cluster_exception)?;
 
         let mut material = Material { id, since: Some(now), rotated_by: None, import: None };
-        if !core.materials.is_empty() {
+        // Each version after the first is recorded as the result of an automatic rotation.
+        if !properties.materials.is_empty() {
             material.rotated_by = Some(RotationType::Automatic);
         }
-        if core.origin == KeyOrigin::External {
+        if properties.origin == KeyOrigin::External {
             material.import = Some(Import { is_there: true, valid_to: None, description: String::new() });
         }
-        core.materials.push(material);
+        properties.materials.push(material);
         Ok(())
     }
 }
 
 impl SeedKey {
-    /// Returns the records for this key, without material.
-    fn to_records(&self, owner: &Caller, now: Timestamp) -> (KeyRecord, KeyCore) {
+    /// Returns the regional record and the shared properties of this key, without material.
+    fn to_records(&self, owner: &Caller, now: Timestamp) -> (KeyRecord, SharedProperties) {
         let place = KeyPlace::for_caller(owner, &self.id);
-        let mut core = KeyCore {
+        let mut properties = SharedProperties {
             origin: self.origin,
             rotation: self.next_rotation.map(|next| rotation_schedule(next, now)),
-            ..KeyCore::new(&place, self.spec, self.usage)
+            ..SharedProperties::new(&place, self.spec, self.usage)
         };
         if self.id.starts_with(MULTI_REGION_PREFIX) {
-            core.primary = Some(owner.region.clone());
+            properties.primary = Some(owner.region.clone());
         }
 
         let record = KeyRecord {
@@ -165,20 +170,21 @@ impl SeedKey {
             is_enabled: self.is_enabled,
             ..KeyRecord::new(place.clone(), default_policy(&place), now)
         };
-        (record, core)
+        (record, properties)
     }
 
-    /// Returns the error for an existing key that has this key's ID, but differs from it.
+    /// Returns the error for an existing key that has this key's ID but differs from it. `difference`
+    /// completes the phrase "a key with this KeyId exists".
     fn conflict(&self, difference: &str) -> SeedError {
-        let advice = "give this key another KeyId, or use a new home directory";
-        SeedError::at(self.line, format!("a key with this KeyId exists {difference}: {advice}"))
+        let hint = "give this key another KeyId, or use a new home directory";
+        SeedError::at(self.line, format!("a key with this KeyId exists {difference}: {hint}"))
     }
 }
 
 /// Returns the rotation schedule for a seed file's `NextKeyRotation`.
 ///
-/// A date in the past is replaced by one that is a full period away. Otherwise the key would rotate at every
-/// start, and encrypt with random material that the next run of the tests doesn't have.
+/// A date in the past is replaced by one that is a full period away. Otherwise the key would rotate as soon
+/// as it is created, and then encrypt with random material that the next test run doesn't have.
 fn rotation_schedule(next: Timestamp, now: Timestamp) -> Rotation {
     if next > now {
         Rotation { days: DEFAULT_ROTATION_DAYS, next }

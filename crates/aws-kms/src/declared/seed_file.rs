@@ -1,5 +1,9 @@
 //! Parses a seed file, which lists keys and aliases in the YAML format of local-kms
 //! (<https://github.com/nsmithuk/local-kms>).
+//!
+//! The file has the members `Keys` and `Aliases`. `Keys` has the lists `Symmetric.Aes`, `Symmetric.Hmac`,
+//! `Asymmetric.Rsa` and `Asymmetric.Ecc`. Each key has `Metadata`, and optionally its material as
+//! `BackingKeys` or `PrivateKeyPem`.
 
 use std::collections::{HashMap, HashSet};
 use std::str::FromStr;
@@ -22,7 +26,7 @@ const MAX_KEYS: usize = 1000;
 /// The maximum number of versions of one key's material.
 const MAX_BACKING_KEYS: usize = 100;
 
-/// The two levels below `Keys`: each group with its lists, and the family of the keys in each list.
+/// The two levels below `Keys`: the name of each group, and the name and key family of each list in it.
 const KEY_GROUPS: [(&str, [(&str, Family); 2]); 2] = [
     ("Symmetric", [("Aes", Family::Aes), ("Hmac", Family::Hmac)]),
     ("Asymmetric", [("Rsa", Family::Rsa), ("Ecc", Family::Ec)]),
@@ -119,6 +123,7 @@ impl Seed {
 /// web page often has these invisible characters, and YAML doesn't treat them as white space.
 fn with_no_break_space_hint(mut error: SeedError, text: &str) -> SeedError {
     if let SeedError::Invalid { line, problem } = &mut error {
+        // Line numbers start at 1, so skipping `line - 2` lines starts at the line before the error.
         let mut nearby_lines = text.lines().zip(1..).skip(line.saturating_sub(2)).take(2);
         if let Some((_, number)) = nearby_lines.find(|(text, _)| text.contains('\u{a0}')) {
             *problem += &format!(". Line {number} has a no-break space (U+00A0): replace it with a space");
@@ -158,10 +163,11 @@ fn read_key(entry: &Node, family: Family, warnings: &mut Warnings) -> Result<See
     };
     let key = entry.members(known, warnings)?;
     let metadata = key.required("Metadata")?.members(METADATA_MEMBERS, warnings)?;
-    let origin = metadata.lenient("Origin", warnings, one_of(&["AWS_KMS", "EXTERNAL"]))?;
+    let origin = metadata.optional_lenient("Origin", warnings, one_of(&["AWS_KMS", "EXTERNAL"]))?;
     let origin = origin.unwrap_or(KeyOrigin::AwsKms);
 
-    // If the member with the material is misspelled, the key must not silently get random material.
+    // The unknown member may be a misspelling of the one with the material. Reject the key, because it would
+    // otherwise silently get random material.
     if key.has_unknown && key.get(material_member).is_none() && origin != KeyOrigin::External {
         let problem = format!("the key has an unknown member, and no {material_member}: check the spelling");
         return Err(entry.error(problem));
@@ -169,8 +175,9 @@ fn read_key(entry: &Node, family: Family, warnings: &mut Warnings) -> Result<See
     let (spec, materials) = read_spec_and_materials(entry, &key, &metadata, family, origin, warnings)?;
     let usage = read_usage(entry, &metadata, spec, warnings)?;
 
+    // Imported material isn't rotated automatically, so a rotation date is ignored with a warning.
     let next_rotation = if origin == KeyOrigin::External {
-        key.lenient("NextKeyRotation", warnings, |_| Err(ValueError::RotationOfImportedKey))?
+        key.optional_lenient("NextKeyRotation", warnings, |_| Err(ValueError::RotationOfImportedKey))?
     } else {
         key.optional("NextKeyRotation", parse_date)?
     };
@@ -191,8 +198,8 @@ fn read_key(entry: &Node, family: Family, warnings: &mut Warnings) -> Result<See
     })
 }
 
-/// Reads the spec and the material of a key. If `KeySpec` contradicts the material, the material decides, as
-/// in local-kms.
+/// Reads the spec and the material of a key. If `KeySpec` contradicts the material, the material takes
+/// precedence, as in local-kms.
 fn read_spec_and_materials(
     entry: &Node,
     key: &Members<'_>,
@@ -209,7 +216,7 @@ fn read_spec_and_materials(
     };
 
     let stated_spec = match implied_spec {
-        Some(spec) => metadata.lenient("KeySpec", warnings, one_of(&[spec.as_str()]))?,
+        Some(spec) => metadata.optional_lenient("KeySpec", warnings, one_of(&[spec.as_str()]))?,
         None => metadata.optional("KeySpec", one_of(KeySpec::TEXTS))?,
     };
     let spec = spec_in_list(entry, implied_spec.or(stated_spec), family)?;
@@ -246,7 +253,7 @@ fn read_usage(
 ) -> Result<KeyUsage, SeedError> {
     let names: Vec<_> = spec.usages().iter().map(|usage| usage.as_str()).collect();
     if let [only_usage] = spec.usages() {
-        return Ok(metadata.lenient("KeyUsage", warnings, one_of(&names))?.unwrap_or(*only_usage));
+        return Ok(metadata.optional_lenient("KeyUsage", warnings, one_of(&names))?.unwrap_or(*only_usage));
     }
 
     let usage = metadata.optional("KeyUsage", one_of(&names))?;
@@ -261,8 +268,8 @@ fn read_backing_keys(
     warnings: &mut Warnings,
 ) -> Result<Vec<PlainMaterial>, SeedError> {
     let entries = key.list("BackingKeys")?;
-    // A file that is generated from a template has an empty list if a variable is unset. The key must not
-    // silently get random material then.
+    // A file that is generated from a template has an empty list if a variable is unset. Reject the list,
+    // because the key would otherwise silently get random material.
     if let Some(list) = key.get("BackingKeys")
         && entries.is_empty()
         && origin != KeyOrigin::External
@@ -279,7 +286,7 @@ fn read_backing_keys(
     for entry in entries {
         let material = entry.scalar("the backing key", |digits| {
             let bytes = parse_hex(digits).ok_or(ValueError::NotHex(spec))?;
-            PlainMaterial::secret(spec, bytes.into())
+            PlainMaterial::from_secret_key(spec, bytes.into())
         })?;
 
         if materials.contains(&material) {
@@ -351,7 +358,7 @@ fn key_id_in(id_or_arn: &str) -> &str {
 fn parse_private_key(pem: &str) -> Result<PlainMaterial, ValueError> {
     let keys = strongroom_text::objects(pem.as_bytes(), |block| block.label().ends_with("PRIVATE KEY"));
     match keys.as_deref() {
-        Ok([der]) => PlainMaterial::private(None, der),
+        Ok([der]) => PlainMaterial::from_private_key(None, der),
         _ => Err(ValueError::NotPem),
     }
 }
@@ -361,7 +368,7 @@ fn parse_date(text: &str) -> Result<Timestamp, ValueError> {
     text.split(['T', ' ']).next().and_then(Timestamp::read).ok_or(ValueError::NotDate)
 }
 
-/// Parses `Enabled` as a boolean of YAML 1.1, the version that local-kms follows. An empty value means
+/// Parses `Enabled` as a YAML 1.1 boolean, because local-kms follows that version. An empty value means
 /// `true`.
 fn parse_enabled(text: &str) -> Result<bool, ValueError> {
     match text.to_ascii_lowercase().as_str() {

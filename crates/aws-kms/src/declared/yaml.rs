@@ -1,4 +1,5 @@
-//! A YAML tree for seed files, in which every value has its line number for error messages.
+//! A YAML tree for [seed files](super::seed_file), in which every value has its line number for error
+//! messages.
 //!
 //! All scalars are strings, so that an ID or a key that has only digits isn't read as a number. No message
 //! quotes a value from the file, because a user may have put key material in the wrong place.
@@ -15,7 +16,7 @@ use super::error::{SeedError, ValueError};
 const MAX_DEPTH: usize = 16;
 /// The maximum size of a value with all its YAML aliases expanded, in bytes.
 const MAX_EXPANDED_SIZE: usize = 4 * 1024 * 1024;
-/// The length from which a string is treated as possible key material: 16 bytes in hexadecimal.
+/// The minimum length of a string that is treated as possible key material: 16 bytes in hexadecimal.
 const MIN_MATERIAL_LEN: usize = 32;
 /// YAML's merge key, which adds the members of other maps to the map that contains it.
 const MERGE_KEY: &str = "<<";
@@ -39,7 +40,7 @@ enum Content {
     Map(Vec<Node>),
 }
 
-/// The members of a map, by the names that the reader expects.
+/// The members of a map whose names the caller of [`Node::members`] expects.
 pub(super) struct Members<'a> {
     map: &'a Node,
     values: HashMap<&'static str, &'a Node>,
@@ -55,6 +56,7 @@ pub(super) struct Warnings(HashMap<String, usize>);
 /// Builds the tree from the parser's events.
 struct Loader<'a> {
     parser: Parser<'a, StrInput<'a>>,
+    /// The values that have a YAML anchor, by the parser's anchor ID.
     anchors: HashMap<usize, Node>,
 }
 
@@ -112,7 +114,8 @@ impl Loader<'_> {
     }
 
     fn resolve_alias(&self, anchor: usize, line: usize) -> Result<Node, SeedError> {
-        // An anchor is registered when its value is complete, so an unknown anchor encloses the alias.
+        // An anchor is registered only when its value is complete. If it's still missing, the alias is inside
+        // the value that it refers to.
         let Some(anchored) = self.anchors.get(&anchor) else {
             return Err(SeedError::at(line, "a value can't contain itself: write this one out"));
         };
@@ -172,8 +175,8 @@ impl Node {
 
     /// Returns the members of a map whose names are in `known`, ignoring case.
     ///
-    /// For compatibility with local-kms, an unknown member is only a warning. It's an error if ignoring the
-    /// member could lose key material.
+    /// For compatibility with local-kms, an unknown member causes only a warning. However, it's an error if
+    /// the member may contain key material, which would be lost.
     pub(super) fn members(
         &self,
         known: &[&'static str],
@@ -223,9 +226,10 @@ impl Node {
         }
     }
 
-    /// Returns whether this value contains a string that looks like key material, and that no YAML alias uses
-    /// elsewhere in the file.
+    /// Returns whether ignoring this value could lose key material. That is the case if it contains a string
+    /// that looks like a key, and no YAML alias uses that string elsewhere in the file.
     fn has_unused_material(&self) -> bool {
+        // An alias shares the content of its anchor, so each alias adds a reference.
         let is_aliased = Rc::strong_count(&self.content) > 1;
         if is_aliased {
             return false;
@@ -242,8 +246,8 @@ impl Node {
 }
 
 impl<'a> Members<'a> {
-    /// Adds a member. A repeated name replaces an earlier string with a warning. It's an error if the earlier
-    /// value isn't a string, or may be key material.
+    /// Adds a member. If the name is repeated, the new value replaces the earlier one, with a warning. Fails
+    /// instead if the earlier value isn't a string, or may be key material.
     fn insert(
         &mut self,
         name: &'static str,
@@ -278,8 +282,8 @@ impl<'a> Members<'a> {
     }
 
     /// Like [`Self::optional`], but an invalid value is ignored with a warning, unless it may be key
-    /// material. This is for the members in which files for local-kms can have arbitrary values.
-    pub(super) fn lenient<T>(
+    /// material. Use this for members that can have arbitrary values in files written for local-kms.
+    pub(super) fn optional_lenient<T>(
         &self,
         name: &str,
         warnings: &mut Warnings,

@@ -1,4 +1,6 @@
 //! The operations on aliases. An alias is a name for a key, and can be moved to another key.
+//!
+//! An alias's *place* ([`AliasPlace`]) is the account, region and name that identify it.
 
 use std::ops::Bound;
 
@@ -11,7 +13,7 @@ use super::key_state::StateRule;
 use crate::access::ResolvedKey;
 use crate::access::identifiers::alias_in;
 use crate::call::ApiCall;
-use crate::records::{Alias, AliasPlace, KeyCore};
+use crate::records::{Alias, AliasPlace, SharedProperties};
 use crate::state::{Entry, State};
 use crate::values::{Paging, epoch_seconds};
 use crate::{Kms, errors};
@@ -56,7 +58,7 @@ impl Kms {
             }
             check_alias_quota(state, &target)?;
 
-            let alias = Alias::new(&target.core.id, call.now);
+            let alias = Alias::new(&target.properties.id, call.now);
             Ok((vec![Entry::Alias(place.clone(), alias)], json!({})))
         })
     }
@@ -68,16 +70,17 @@ impl Kms {
 
         self.change(|state| {
             let alias = state.alias(&place)?;
-            if let Some(previous) = state.cores.get(&alias.target)
-                && !can_move_alias(previous, &target.core)
+            if let Some(previous) = state.properties_by_id.get(&alias.target)
+                && !can_move_alias(previous, &target.properties)
             {
-                return Err(incompatible_target(&place.name, previous, &target.core));
+                return Err(incompatible_target(&place.name, previous, &target.properties));
             }
-            if alias.target != target.core.id {
+            if alias.target != target.properties.id {
                 check_alias_quota(state, &target)?;
             }
 
-            let alias = Alias { target: target.core.id.clone(), created: alias.created, updated: call.now };
+            let alias =
+                Alias { target: target.properties.id.clone(), created: alias.created, updated: call.now };
             Ok((vec![Entry::Alias(place.clone(), alias)], json!({})))
         })
     }
@@ -99,7 +102,7 @@ impl Kms {
         input: ListAliasesInput,
     ) -> Result<Value, Exception> {
         let target = match &input.key_id {
-            Some(key_id) => Some(self.find_by_id(call, key_id, StateRule::Any)?.core.id.clone()),
+            Some(key_id) => Some(self.find_by_id(call, key_id, StateRule::Any)?.properties.id.clone()),
             None => None,
         };
         let account = &call.caller.account;
@@ -117,14 +120,15 @@ impl Kms {
                 .map(|(place, alias)| (place.name.clone(), list_entry(place, alias)))
                 .peekable();
 
-            // The aliases of AWS managed keys are listed even before their keys exist.
+            // The aliases of AWS managed keys are listed even before their keys exist. They have no target
+            // yet, so a filter by key excludes them.
             let mut without_key = predefined_aliases(call.caller)
                 .skip_while(move |place| *place <= start)
                 .filter(|place| target.is_none() && !state.aliases.contains_key(place))
                 .map(|place| (place.name.clone(), json!({"AliasName": place.name, "AliasArn": place.arn()})))
                 .peekable();
 
-            // Markers need a list that is sorted by name, so the two sorted sequences are merged.
+            // Paging needs one list that is sorted by name, so the two sorted sequences are merged.
             std::iter::from_fn(move || {
                 without_key
                     .next_if(|(name, _)| stored.peek().is_none_or(|(next_stored, _)| name < next_stored))
@@ -162,24 +166,24 @@ fn list_entry(place: &AliasPlace, alias: &Alias) -> Value {
     })
 }
 
-/// Returns whether `UpdateAlias` may move an alias between two keys. Both keys must be symmetric, asymmetric
-/// or HMAC keys, and have the same usage.
-fn can_move_alias(old: &KeyCore, new: &KeyCore) -> bool {
+/// Returns whether `UpdateAlias` may move an alias between two keys. The keys must have the same usage, and
+/// be of the same type: symmetric, asymmetric or HMAC.
+fn can_move_alias(old: &SharedProperties, new: &SharedProperties) -> bool {
     // Only HMAC keys have the usage `GENERATE_VERIFY_MAC`, so comparing usages also separates HMAC keys from
     // symmetric encryption keys.
     old.spec.is_asymmetric() == new.spec.is_asymmetric() && old.usage == new.usage
 }
 
-fn incompatible_target(alias: &str, old: &KeyCore, new: &KeyCore) -> Exception {
-    const ADVICE: &str = "The new key must have the same type and key usage as the current one: delete the \
-                          alias, and create it for the new key.";
+fn incompatible_target(alias: &str, old: &SharedProperties, new: &SharedProperties) -> Exception {
+    const HINT: &str = "The new key must have the same type and key usage as the current one: delete the \
+                        alias, and create it for the new key.";
 
     if old.usage == new.usage {
-        return errors::validation(ADVICE);
+        return errors::validation(HINT);
     }
     errors::validation(format!(
         "Alias {alias} cannot be changed from a CMK with key usage {} to a CMK with key usage {}. The key \
-         usage of the current CMK and the new CMK must be the same. {ADVICE}",
+         usage of the current CMK and the new CMK must be the same. {HINT}",
         old.usage, new.usage
     ))
 }
@@ -233,7 +237,7 @@ mod tests {
     /// API reference, `UpdateAlias`.
     #[test]
     fn an_alias_moves_between_keys_of_the_same_type_and_usage() {
-        let key = |(spec, usage)| crate::testing::core(spec, usage);
+        let key = |(spec, usage)| crate::testing::properties(spec, usage);
         for (old, new, can_move) in [
             ((S::SymmetricDefault, U::EncryptDecrypt), (S::SymmetricDefault, U::EncryptDecrypt), true),
             ((S::Rsa2048, U::SignVerify), (S::P256, U::SignVerify), true),

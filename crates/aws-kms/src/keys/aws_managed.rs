@@ -11,14 +11,14 @@ use super::specs::{KeySpec, KeyUsage};
 use crate::Kms;
 use crate::access::identifiers::alias_in;
 use crate::call::ApiCall;
-use crate::records::{Alias, AliasPlace, KeyCore, KeyPlace, KeyRecord, Rotation};
+use crate::records::{Alias, AliasPlace, KeyPlace, KeyRecord, Rotation, SharedProperties};
 use crate::state::{Entry, State};
 
 /// The prefix of the aliases of AWS managed keys. Callers can't create, update or delete these aliases.
 pub(crate) const AWS_ALIAS_PREFIX: &str = "alias/aws/";
 
-/// The services that have a predefined alias, each with the data that the key's description says it protects.
-/// `ListAliases` relies on the alphabetical order.
+/// The services that have a predefined alias. The second string names the protected data in the key's
+/// description. `ListAliases` relies on the alphabetical order.
 const SERVICES: &[(&str, &str)] = &[
     ("acm", "ACM private keys"),
     ("backup", "Backup data"),
@@ -59,27 +59,32 @@ impl Kms {
             return Ok(());
         }
 
-        let place = KeyPlace::for_caller(call.caller, &request_id());
+        let uuid = request_id();
+        let place = KeyPlace::for_caller(call.caller, &uuid);
         let record = KeyRecord {
             description: format!("Default key that protects my {data} when no other key is defined"),
             ..KeyRecord::new(place.clone(), service_policy(&place, service).to_string(), call.now)
         };
-        let mut core = KeyCore {
+        let mut properties = SharedProperties {
             rotation: Some(Rotation::every(DEFAULT_ROTATION_DAYS, call.now)),
-            ..KeyCore::new(&place, KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt)
+            ..SharedProperties::new(&place, KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt)
         };
-        self.create_material(call, &place, &mut core, &[])?;
+        let supplied_material = &[];
+        self.create_material(call, &place, &mut properties, supplied_material)?;
 
         let is_stored = self.change(|state| {
-            // A concurrent call may have created the key while this call generated its material.
+            // A concurrent call may have created the key while this call generated its material. In that
+            // case, commit nothing, and delete the redundant material below.
             if state.aliases.contains_key(&alias) {
                 return Ok((Vec::new(), false));
             }
             let alias = Entry::Alias(alias.clone(), Alias::new(&place.id, call.now));
-            Ok((vec![Entry::Core(core.clone()), Entry::Key(Box::new(record.clone())), alias], true))
+            let entries =
+                vec![Entry::Properties(properties.clone()), Entry::Key(Box::new(record.clone())), alias];
+            Ok((entries, true))
         });
         if is_stored != Ok(true) {
-            self.delete_material(&place, &core);
+            self.delete_material(&place, &properties);
         }
         is_stored.map(drop)
     }
@@ -104,6 +109,7 @@ fn service_alias(caller: &Caller, service: &str) -> AliasPlace {
 /// Returns the key policy of a service's AWS managed key.
 fn service_policy(place: &KeyPlace, service: &str) -> Value {
     let KeyPlace { account, region, .. } = place;
+    // EBS is part of the EC2 API, so its requests come through that endpoint.
     let endpoint = if service == "ebs" { "ec2" } else { service };
 
     json!({

@@ -7,7 +7,7 @@
 use strongroom_aws::{Exception, Timestamp, choices, lasts};
 
 use crate::errors;
-use crate::records::{ConnectionState, KeyCore, KeyRecord, TransientState};
+use crate::records::{ConnectionState, KeyRecord, SharedProperties, TransientState};
 
 choices! {
     /// The state of a key, as `DescribeKey` reports it.
@@ -31,7 +31,7 @@ choices! {
     }
 }
 
-/// A group of operations that the same key states allow.
+/// A group of operations that are allowed in the same key states.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StateRule {
     /// Operations that work in every state.
@@ -73,7 +73,7 @@ impl KeyState {
     /// long the states `Creating` and `Updating` last.
     pub(crate) fn derive(
         record: &KeyRecord,
-        core: &KeyCore,
+        properties: &SharedProperties,
         store_state: Option<ConnectionState>,
         transition_seconds: i64,
         now: Timestamp,
@@ -85,6 +85,7 @@ impl KeyState {
             };
         }
 
+        // `passing` holds the key's latest transient state, which applies only until `end`.
         if let Some((transient, end)) = record.passing
             && lasts(transition_seconds, end, now)
         {
@@ -94,7 +95,7 @@ impl KeyState {
             };
         }
 
-        if !core.has_all_material(now) {
+        if !properties.has_all_material(now) {
             Self::PendingImport
         } else if store_state.is_some_and(|state| state != ConnectionState::Connected) {
             Self::Unavailable
@@ -130,7 +131,7 @@ impl KeyState {
         }
     }
 
-    /// Fails with an exception that names the key `arn` if this state doesn't allow the operations of `rule`.
+    /// Fails if this state doesn't allow the operations of `rule`. `arn` identifies the key in the message.
     pub(crate) fn check(self, rule: StateRule, arn: &str) -> Result<(), Exception> {
         if self.allows(rule) {
             return Ok(());

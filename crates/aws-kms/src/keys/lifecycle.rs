@@ -1,4 +1,6 @@
 //! The operations that create, describe, list, enable and disable keys, and schedule their deletion.
+//!
+//! A key's *place* ([`KeyPlace`]) is the account, region and ID that identify it.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -15,12 +17,12 @@ use crate::access::lookup_key;
 use crate::access::policies::default_policy;
 use crate::call::ApiCall;
 use crate::declared::PlainMaterial;
-use crate::records::{Deletion, KeyCore, KeyPlace, KeyRecord, MULTI_REGION_PREFIX};
+use crate::records::{Deletion, KeyPlace, KeyRecord, MULTI_REGION_PREFIX, SharedProperties};
 use crate::state::{Entry, State};
 use crate::values::{Paging, epoch_seconds, random_hex};
 use crate::{Kms, errors};
 
-/// The maximum number of keys of an account in a region.
+/// The maximum number of keys per account and region.
 const MAX_KEYS: usize = 100_000;
 /// The default waiting period before a key is deleted, in days.
 const DEFAULT_DELETION_DAYS: u32 = 30;
@@ -109,24 +111,32 @@ impl Kms {
 
         let id = custom.id.unwrap_or_else(|| new_key_id(input.multi_region));
         let place = KeyPlace::for_caller(call.caller, &id);
-        let core = KeyCore {
+        let properties = SharedProperties {
             origin: input.origin.unwrap_or(KeyOrigin::AwsKms),
             store: input.custom_key_store_id,
             external_id: input.xks_key_id,
             primary: if input.multi_region { Some(place.region.clone()) } else { None },
-            ..KeyCore::new(&place, spec, usage)
+            ..SharedProperties::new(&place, spec, usage)
         };
 
         let policy = input.policy.unwrap_or_else(|| default_policy(&place));
-        self.check_policy(call.caller, &place, &core, &policy, input.bypass_policy_lockout_safety_check)?;
+        self.check_policy(
+            call.caller,
+            &place,
+            &properties,
+            &policy,
+            input.bypass_policy_lockout_safety_check,
+        )?;
         let record = KeyRecord {
             description: input.description,
             tags: merge_tags(&BTreeMap::new(), &input.tags)?,
             ..KeyRecord::new(place, policy, call.now)
         };
 
+        // Supplied material has a deterministic ID, so a concurrent call could store or delete the same
+        // object.
         let _import_guard = if custom.material.is_some() { Some(self.import_lock.lock()) } else { None };
-        self.commit_new_key(call, &record, core, custom.material.as_slice())?;
+        self.commit_new_key(call, &record, properties, custom.material.as_slice())?;
         call.record_key(&record.place);
 
         let state = self.records.read();
@@ -135,25 +145,25 @@ impl Kms {
     }
 
     /// Creates the material of a new key, and commits the key's records. If the commit fails, deletes the
-    /// material again.
+    /// material again. `supplied` is the material that a test has chosen, and is normally empty.
     fn commit_new_key(
         &self,
         call: &ApiCall<'_>,
         record: &KeyRecord,
-        mut core: KeyCore,
+        mut properties: SharedProperties,
         supplied: &[PlainMaterial],
     ) -> Result<(), Exception> {
         check_new_key(&self.records.read(), &record.place)?;
-        self.create_material(call, &record.place, &mut core, supplied)?;
+        self.create_material(call, &record.place, &mut properties, supplied)?;
 
         // The records weren't locked while the cluster created the material, so the checks are repeated.
         let committed = self.change(|state| {
             check_new_key(state, &record.place)?;
-            state.check_store_accepts_key(&core)?;
-            Ok((vec![Entry::Core(core.clone()), Entry::Key(Box::new(record.clone()))], ()))
+            state.check_store_accepts_key(&properties)?;
+            Ok((vec![Entry::Properties(properties.clone()), Entry::Key(Box::new(record.clone()))], ()))
         });
         if committed.is_err() {
-            self.delete_unrecorded_material(&record.place, core);
+            self.delete_unrecorded_material(&record.place, properties);
         }
         committed
     }
@@ -243,6 +253,7 @@ impl Kms {
 
         self.edit_key(key.place(), |record| {
             record.deletion = None;
+            // A key is disabled after its deletion is canceled, whatever its state was before.
             record.is_enabled = false;
         })?;
         Ok(json!({"KeyId": key.arn()}))
@@ -251,7 +262,8 @@ impl Kms {
     pub(crate) fn list_keys(&self, call: &ApiCall<'_>, input: ListKeysInput) -> Result<Value, Exception> {
         let account = &call.caller.account;
         let region = &call.caller.region;
-        // No keys are shared through AWS RAM here, so a list without the caller's own keys is empty.
+        // Strongroom doesn't share keys through AWS Resource Access Manager, so the list is empty if the
+        // request asks only for the keys of other accounts.
         let includes_own_keys =
             input.resource_owners.is_empty() || input.resource_owners.iter().any(|owner| owner == "SELF");
 
@@ -282,7 +294,7 @@ impl Kms {
 
         let created = key.record().created;
         Ok(json!({
-            "KeyId": key.core.id,
+            "KeyId": key.properties.id,
             "KeyLastUsage": last_usage,
             "TrackingStartDate": epoch_seconds(created.max(self.started)),
             "KeyCreationDate": epoch_seconds(created),
@@ -293,7 +305,7 @@ impl Kms {
 /// Checks that the ID of a new key is unused, and that the account hasn't reached its quota of keys.
 pub(crate) fn check_new_key(state: &State, place: &KeyPlace) -> Result<(), Exception> {
     let KeyPlace { account, region, id } = place;
-    if state.cores.contains_key(id) {
+    if state.properties_by_id.contains_key(id) {
         return Err(errors::already_exists(format!(
             "A key with the ID {id} already exists. IDs are unique across accounts and regions: choose \
              another."

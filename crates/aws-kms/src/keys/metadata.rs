@@ -7,14 +7,14 @@ use super::aws_managed::is_aws_managed;
 use super::key_state::KeyState;
 use crate::Kms;
 use crate::access::ResolvedKey;
-use crate::records::{Deletion, KeyCore, KeyPlace, Material};
+use crate::records::{Deletion, KeyPlace, Material, SharedProperties};
 use crate::state::State;
 use crate::values::epoch_seconds;
 
 impl Kms {
     pub(super) fn key_metadata(&self, state: &State, key: &ResolvedKey, now: Timestamp) -> Value {
         let record = key.record();
-        let core = &key.core;
+        let properties = &key.properties;
         let key_state = self.key_state(state, key, now);
 
         let mut metadata = json!({
@@ -24,14 +24,14 @@ impl Kms {
             "CreationDate": epoch_seconds(record.created),
             "Enabled": key_state == KeyState::Enabled,
             "Description": record.description,
-            "KeyUsage": core.usage,
+            "KeyUsage": properties.usage,
             "KeyState": key_state,
-            "Origin": core.origin,
+            "Origin": properties.origin,
             "KeyManager": if is_aws_managed(state, &record.place) { "AWS" } else { "CUSTOMER" },
-            "CustomerMasterKeySpec": core.spec,
-            "KeySpec": core.spec,
-            core.usage.algorithms_member(): core.spec.algorithms(core.usage),
-            "MultiRegion": core.primary.is_some(),
+            "CustomerMasterKeySpec": properties.spec,
+            "KeySpec": properties.spec,
+            properties.usage.algorithms_member(): properties.spec.algorithms(properties.usage),
+            "MultiRegion": properties.primary.is_some(),
         });
 
         if let Some(configuration) = multi_region_configuration(state, key) {
@@ -43,18 +43,18 @@ impl Kms {
             None => {}
         }
 
-        // AWS shows no material ID while a replica is being created.
-        if core.supports_material_versions()
+        // AWS omits the material ID while a replica is being created, so this response does too.
+        if properties.supports_material_versions()
             && key_state != KeyState::Creating
-            && let Some(material) = core.current_material()
+            && let Some(material) = properties.current_material()
         {
             metadata["CurrentKeyMaterialId"] = material.id.as_str().into();
         }
-        if let Some(valid_to) = earliest_expiry(&core.materials, now) {
+        if let Some(valid_to) = earliest_expiry(&properties.materials, now) {
             add_expiration(&mut metadata, valid_to);
         }
 
-        add_key_store(&mut metadata, state, core);
+        add_key_store(&mut metadata, state, properties);
         metadata
     }
 }
@@ -71,15 +71,15 @@ pub(super) fn add_expiration(structure: &mut Value, valid_to: Option<Timestamp>)
 }
 
 /// Adds the members that describe a key in a custom key store.
-fn add_key_store(metadata: &mut Value, state: &State, core: &KeyCore) {
-    if let Some(store_id) = &core.store {
+fn add_key_store(metadata: &mut Value, state: &State, properties: &SharedProperties) {
+    if let Some(store_id) = &properties.store {
         metadata["CustomKeyStoreId"] = store_id.as_str().into();
         if let Some(cluster_id) = state.stores.get(store_id).and_then(|store| store.cluster_id()) {
             metadata["CloudHsmClusterId"] = cluster_id.into();
         }
     }
 
-    if let Some(external_id) = &core.external_id {
+    if let Some(external_id) = &properties.external_id {
         metadata["XksKeyConfiguration"] = json!({"Id": external_id});
     }
 }
@@ -88,7 +88,8 @@ fn add_key_store(metadata: &mut Value, state: &State, core: &KeyCore) {
 /// API Reference, "KeyMetadata", `ValidTo`:
 /// <https://docs.aws.amazon.com/kms/latest/APIReference/API_KeyMetadata.html>).
 ///
-/// Returns `None` if the key has no imported material, and `Some(None)` if none of that material expires.
+/// Pending, deleted and expired material doesn't count. Returns `None` if no imported material remains, and
+/// `Some(None)` if none of the remaining material expires.
 fn earliest_expiry(materials: &[Material], now: Timestamp) -> Option<Option<Timestamp>> {
     let mut imports = materials
         .iter()
@@ -96,13 +97,14 @@ fn earliest_expiry(materials: &[Material], now: Timestamp) -> Option<Option<Time
         .filter_map(|material| material.import.as_ref())
         .peekable();
 
+    // Return `None` if there are no such imports.
     imports.peek()?;
     Some(imports.filter_map(|import| import.valid_to).min())
 }
 
 /// Returns the `MultiRegionConfiguration` of a key, or `None` for a single-region key.
 fn multi_region_configuration(state: &State, key: &ResolvedKey) -> Option<Value> {
-    let primary_region = key.core.primary.as_ref()?;
+    let primary_region = key.properties.primary.as_ref()?;
     let all_keys = state.related_keys(key.place()).chain([key.place()]);
     let (primary, replicas): (Vec<_>, Vec<_>) = all_keys.partition(|place| place.region == *primary_region);
 

@@ -17,6 +17,7 @@ pub(crate) mod tags;
 use serde::Deserialize;
 
 use crate::values::Paging;
+pub(crate) use import::DeletionCause;
 pub(crate) use import::unwrapping::{material_id, material_template, store_material};
 
 /// The input of the operations that take only a key.

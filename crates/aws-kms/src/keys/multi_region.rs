@@ -1,5 +1,8 @@
 //! `ReplicateKey` and `UpdatePrimaryRegion`. A multi-region key consists of a primary key and replicas in
 //! other regions, which all have the same key ID and key material.
+//!
+//! A key's *place* ([`KeyPlace`]) is the account, region and ID that identify it. The `passing` field of its
+//! record holds a transient state, `Creating` or `Updating`, and the time at which that state ends.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +16,7 @@ use super::tags::{TagInput, merge_tags, tag_json};
 use crate::access::policies::default_policy;
 use crate::access::{RequestContext, ResolvedKey, lookup_key};
 use crate::call::ApiCall;
-use crate::records::{KeyCore, KeyPlace, KeyRecord, TransientState};
+use crate::records::{KeyPlace, KeyRecord, SharedProperties, TransientState};
 use crate::state::Entry;
 use crate::{Kms, errors};
 
@@ -50,9 +53,15 @@ impl Kms {
         let place = KeyPlace { region, ..primary.place().clone() };
 
         let policy = input.policy.unwrap_or_else(|| default_policy(&place));
-        let remote_caller = Caller { region: place.region.clone(), ..call.caller.clone() };
-        let core = self.records.read().clone_core(&place.id)?;
-        self.check_policy(&remote_caller, &place, &core, &policy, input.bypass_policy_lockout_safety_check)?;
+        let replica_caller = Caller { region: place.region.clone(), ..call.caller.clone() };
+        let properties = self.records.read().clone_properties(&place.id)?;
+        self.check_policy(
+            &replica_caller,
+            &place,
+            &properties,
+            &policy,
+            input.bypass_policy_lockout_safety_check,
+        )?;
 
         let record = KeyRecord {
             description: input.description,
@@ -75,8 +84,8 @@ impl Kms {
         let replica =
             lookup_key(&state, &record.place).ok_or_else(|| errors::internal("The replica is gone."))?;
 
-        // AWS always responds before the replica is usable or has key material. The response imitates that
-        // even if the transition delay is zero.
+        // AWS always responds before the replica is usable or has key material. These fields are overridden
+        // to imitate that, even if KMS is configured to make replicas usable immediately.
         let mut metadata = self.key_metadata(&state, &replica, now);
         metadata["KeyState"] = "Creating".into();
         metadata["Enabled"] = false.into();
@@ -101,7 +110,7 @@ impl Kms {
         let region = self.parse_region(&input.primary_region)?;
 
         let replica = KeyPlace { region: region.clone(), ..primary.place().clone() };
-        let remote_caller = Caller { region: region.clone(), ..call.caller.clone() };
+        let replica_caller = Caller { region: region.clone(), ..call.caller.clone() };
         let updating = Some((TransientState::Updating, self.transition_end(call.now)));
 
         self.change(|state| {
@@ -113,12 +122,13 @@ impl Kms {
             }
 
             // The replica has its own policy, which must allow the operation too.
-            let remote_call = ApiCall::new(&remote_caller, call.operation, call.input, call.now);
+            let replica_call = ApiCall::new(&replica_caller, call.operation, call.input, call.now);
             let request = RequestContext::default();
-            self.authorize(&remote_call, state, &replica, call.operation, StateRule::MultiRegion, &request)?;
+            self.authorize(&replica_call, state, &replica, call.operation, StateRule::MultiRegion, &request)?;
 
-            let core = KeyCore { primary: Some(region.clone()), ..state.clone_core(&replica.id)? };
-            let mut entries = vec![Entry::Core(core)];
+            let properties =
+                SharedProperties { primary: Some(region.clone()), ..state.clone_properties(&replica.id)? };
+            let mut entries = vec![Entry::Properties(properties)];
             for place in [&replica, primary.place()] {
                 let record = KeyRecord { passing: updating, ..state.clone_record(place)? };
                 entries.push(Entry::Key(Box::new(record)));

@@ -1,5 +1,5 @@
-//! Automatic and on-demand key rotation. After a rotation, new key material encrypts, and the previous
-//! material remains for decryption.
+//! Automatic and on-demand key rotation. After a rotation, the key encrypts with new material, and keeps the
+//! previous material for decryption.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use super::metadata::add_expiration;
 use super::specs::{KeyOrigin, KeySpec};
 use crate::access::ResolvedKey;
 use crate::call::ApiCall;
-use crate::records::{KeyCore, Material, Rotation, RotationType};
+use crate::records::{Material, Rotation, RotationType, SharedProperties};
 use crate::state::Entry;
 use crate::values::{Paging, epoch_seconds};
 use crate::{Kms, errors};
@@ -63,12 +63,13 @@ impl Kms {
         key_id: &str,
         rotation: Option<Rotation>,
     ) -> Result<Value, Exception> {
-        // The exception for a wrong origin takes precedence over the exception for a wrong key state.
+        // A wrong origin takes precedence over a wrong key state, so the state is checked separately,
+        // afterward.
         let key = self.find_by_id(call, key_id, StateRule::Any)?;
         key.check_origin(KeyOrigin::AwsKms)?;
         self.key_state(&self.records.read(), &key, call.now).check(StateRule::Rotation, &key.arn())?;
 
-        if rotation.is_some() && key.core.spec != KeySpec::SymmetricDefault {
+        if rotation.is_some() && key.properties.spec != KeySpec::SymmetricDefault {
             return Err(errors::unsupported(format!(
                 "{} can't be rotated automatically: only symmetric keys with origin AWS_KMS can.",
                 key.arn()
@@ -77,8 +78,11 @@ impl Kms {
         check_not_replica(call, &key)?;
 
         self.change(|state| {
-            let core = KeyCore { rotation: rotation.clone(), ..state.clone_core(&key.core.id)? };
-            Ok((vec![Entry::Core(core)], json!({})))
+            let properties = SharedProperties {
+                rotation: rotation.clone(),
+                ..state.clone_properties(&key.properties.id)?
+            };
+            Ok((vec![Entry::Properties(properties)], json!({})))
         })
     }
 
@@ -88,7 +92,7 @@ impl Kms {
         input: KeyInput,
     ) -> Result<Value, Exception> {
         let key = self.find_by_id(call, &input.key_id, StateRule::Any)?;
-        if key.core.store.is_some() {
+        if key.properties.store.is_some() {
             return Err(errors::unsupported(format!(
                 "{} is in a custom key store, whose keys can't be rotated.",
                 key.arn()
@@ -96,8 +100,9 @@ impl Kms {
         }
 
         let mut status = json!({"KeyRotationEnabled": false, "KeyId": key.arn()});
+        // A key that is pending deletion keeps its schedule, but reports rotation as disabled.
         if key.record().deletion.is_none()
-            && let Some(rotation) = &key.core.rotation
+            && let Some(rotation) = &key.properties.rotation
         {
             status["KeyRotationEnabled"] = true.into();
             status["RotationPeriodInDays"] = rotation.days.into();
@@ -121,40 +126,44 @@ impl Kms {
     /// Makes new key material current: the pending material of an imported key, or else newly generated
     /// material.
     ///
-    /// Returns `false` if an automatic rotation is no longer needed, for example because another machine has
-    /// performed it.
+    /// Returns whether the key was rotated. An automatic rotation is skipped if it's no longer needed, for
+    /// example because another machine has performed it.
     pub(crate) fn rotate(
         &self,
         key: &ResolvedKey,
         kind: RotationType,
         now: Timestamp,
     ) -> Result<bool, Exception> {
-        let is_imported = key.core.origin == KeyOrigin::External;
+        let is_imported = key.properties.origin == KeyOrigin::External;
         let material =
             Material { id: random_material_id(), since: Some(now), rotated_by: Some(kind), import: None };
-        // With this copy of the key, generation and cleanup affect only the new material.
-        let new_material_only = KeyCore { materials: vec![material.clone()], ..KeyCore::clone(&key.core) };
+        // This copy lists only the new material, so that the cleanup below can't delete the older versions.
+        let new_material_only = SharedProperties {
+            materials: vec![material.clone()],
+            ..SharedProperties::clone(&key.properties)
+        };
         if !is_imported {
             self.generate_material(key.place(), &new_material_only)?;
         }
 
         let is_rotated = self.change(|state| {
-            let mut core = state.clone_core(&key.core.id)?;
-            if kind == RotationType::Automatic && !core.is_rotation_due(now) {
+            let mut properties = state.clone_properties(&key.properties.id)?;
+            if kind == RotationType::Automatic && !properties.is_rotation_due(now) {
                 return Ok((Vec::new(), false));
             }
 
-            match core.materials.iter_mut().find(|material| material.is_pending()) {
+            match properties.materials.iter_mut().find(|material| material.is_pending()) {
                 Some(pending) => {
                     pending.since = Some(now);
                     pending.rotated_by = Some(kind);
                 }
-                // A concurrent call has activated or deleted the pending material.
+                // A concurrent call has activated or deleted the pending material, so there is nothing to
+                // rotate to.
                 None if is_imported => return Err(no_pending_material(key)),
-                None => core.materials.push(material.clone()),
+                None => properties.materials.push(material.clone()),
             }
-            count_rotation(&mut core, kind, now);
-            Ok((vec![Entry::Core(core)], true))
+            record_rotation(&mut properties, kind, now);
+            Ok((vec![Entry::Properties(properties)], true))
         });
 
         if !is_imported && is_rotated != Ok(true) {
@@ -169,18 +178,18 @@ impl Kms {
         input: ListRotationsInput,
     ) -> Result<Value, Exception> {
         let key = self.find_by_id(call, &input.key_id, StateRule::Any)?;
-        if !key.core.supports_material_versions() {
+        if !key.properties.supports_material_versions() {
             return Err(errors::unsupported(format!("{} can't be rotated.", key.arn())));
         }
 
         let includes_all = input.include_key_material.as_deref() == Some("ALL_KEY_MATERIAL");
-        let current_id = key.core.current_material().map(|material| material.id.as_str());
+        let current_id = key.properties.current_material().map(|material| material.id.as_str());
         let list_id = format!("rotations {} {includes_all}", key.arn());
 
         input.paging.respond(&list_id, "Rotations", DEFAULT_PAGE_SIZE, |after| {
             // The marker holds the index of the last material on the previous page.
             let start = after.and_then(|after| after.parse::<usize>().ok()).map_or(0, |last| last + 1);
-            let materials = key.core.materials.iter().enumerate().skip(start);
+            let materials = key.properties.materials.iter().enumerate().skip(start);
             let listed = materials.filter(move |(_, material)| includes_all || material.rotated_by.is_some());
             listed.map(|(index, material)| {
                 (index.to_string(), list_entry(&key, material, current_id, call.now))
@@ -190,13 +199,13 @@ impl Kms {
 }
 
 fn check_on_demand_rotation(call: &ApiCall<'_>, key: &ResolvedKey) -> Result<(), Exception> {
-    let core = &key.core;
-    let has_pending_material = core.pending_material().is_some();
-    if !core.has_all_material(call.now) && !has_pending_material {
+    let properties = &key.properties;
+    let has_pending_material = properties.pending_material().is_some();
+    if !properties.has_all_material(call.now) && !has_pending_material {
         return Err(errors::pending_import(&key.arn()));
     }
 
-    if !core.supports_material_versions() {
+    if !properties.supports_material_versions() {
         return Err(errors::unsupported(format!(
             "{} can't be rotated: only symmetric keys outside of custom key stores can.",
             key.arn()
@@ -204,7 +213,7 @@ fn check_on_demand_rotation(call: &ApiCall<'_>, key: &ResolvedKey) -> Result<(),
     }
     check_not_replica(call, key)?;
 
-    if core.on_demand >= MAX_ON_DEMAND_ROTATIONS {
+    if properties.on_demand >= MAX_ON_DEMAND_ROTATIONS {
         return Err(errors::limit_exceeded(format!(
             "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations \
              can be performed for this key: {}. It has been rotated on demand {MAX_ON_DEMAND_ROTATIONS} \
@@ -212,15 +221,15 @@ fn check_on_demand_rotation(call: &ApiCall<'_>, key: &ResolvedKey) -> Result<(),
             key.arn()
         )));
     }
-    if core.origin == KeyOrigin::External && !has_pending_material {
+    if properties.origin == KeyOrigin::External && !has_pending_material {
         return Err(no_pending_material(key));
     }
     Ok(())
 }
 
-/// Rejects a replica, whose rotation follows its primary key.
+/// Rejects a replica, because only the primary key controls the rotation of a multi-region key.
 fn check_not_replica(call: &ApiCall<'_>, key: &ResolvedKey) -> Result<(), Exception> {
-    if let Some(primary_region) = &key.core.primary
+    if let Some(primary_region) = &key.properties.primary
         && !key.is_primary()
     {
         return Err(errors::unsupported(format!(
@@ -234,11 +243,11 @@ fn check_not_replica(call: &ApiCall<'_>, key: &ResolvedKey) -> Result<(), Except
 }
 
 /// Counts an on-demand rotation against its quota, or schedules the next automatic rotation.
-fn count_rotation(core: &mut KeyCore, kind: RotationType, now: Timestamp) {
+fn record_rotation(properties: &mut SharedProperties, kind: RotationType, now: Timestamp) {
     match kind {
-        RotationType::OnDemand => core.on_demand += 1,
+        RotationType::OnDemand => properties.on_demand += 1,
         RotationType::Automatic => {
-            if let Some(rotation) = &mut core.rotation {
+            if let Some(rotation) = &mut properties.rotation {
                 *rotation = Rotation::every(rotation.days, now);
             }
         }

@@ -100,7 +100,7 @@ pub(crate) enum Family {
     MlKem,
 }
 
-/// The PKCS#11 attributes that must be true for the objects of a key, given its usage.
+/// The PKCS#11 attributes that must be true in a key's objects to allow its usage.
 pub(crate) struct UsageAttributes {
     /// The attributes of the public key. The list is empty for a symmetric key.
     pub(crate) public: &'static [A],
@@ -193,7 +193,7 @@ impl KeySpec {
         }
     }
 
-    /// Returns the length of an AES key or an HMAC key, in bytes.
+    /// Returns the length of an AES key or an HMAC key, in bytes. Meaningful only for those specs.
     pub(crate) fn secret_len(self) -> u64 {
         match self {
             Self::Hmac224 => 28,
@@ -230,8 +230,9 @@ impl KeySpec {
         (Mechanism::plain(mechanism), attributes)
     }
 
-    /// Returns whether a key object that has this spec's key type also has its size or curve. `size` is in
-    /// bytes for a secret key, in bits for RSA, and is the parameter set for ML-DSA and ML-KEM.
+    /// Returns whether a key object has the size or curve of this spec. The object must already have the
+    /// right key type. `size` is in bytes for a secret key and in bits for RSA. For ML-DSA and ML-KEM, it's
+    /// the value of `CKA_PARAMETER_SET`.
     pub(crate) fn matches_key(self, size: u32, curve: Option<&[u8]>) -> bool {
         let attribute = match self.family() {
             Family::Ec | Family::Edwards => return curve == Some(self.curve()),
@@ -255,7 +256,7 @@ impl KeySpec {
         }
     }
 
-    /// Returns the size of the curve's order in bits.
+    /// Returns the size of the curve's order, in bits. Meaningful only for ECDSA specs.
     pub(crate) fn curve_bits(self) -> u32 {
         match self {
             Self::P384 => 384,

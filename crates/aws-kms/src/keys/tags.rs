@@ -77,7 +77,9 @@ impl Kms {
         let key = self.find_by_id(call, &input.key_id, StateRule::Any)?;
         let tags = &key.record().tags;
 
-        input.paging.respond(&format!("tags {}", key.arn()), "Tags", MAX_TAGS, |after| {
+        // A key can't have more tags than this, so by default one page holds all of them.
+        let default_page_size = MAX_TAGS;
+        input.paging.respond(&format!("tags {}", key.arn()), "Tags", default_page_size, |after| {
             let after = after.map(str::to_owned);
             tags.iter()
                 .filter(move |(tag_key, _)| after.as_ref().is_none_or(|after| *tag_key > after))

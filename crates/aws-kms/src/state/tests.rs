@@ -37,11 +37,11 @@ fn entries() -> Vec<(Entry, Entry)> {
     let place = KeyPlace::new(&account, &region, "mrk-1");
     let now = Timestamp::from_millis(0);
     let material = Material { id: "material".to_owned(), since: Some(now), rotated_by: None, import: None };
-    let core = KeyCore {
+    let properties = SharedProperties {
         id: place.id.clone(),
         primary: Some(region.clone()),
         materials: vec![material],
-        ..crate::testing::core(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt)
+        ..crate::testing::properties(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt)
     };
     let record = KeyRecord {
         place: place.clone(),
@@ -80,7 +80,7 @@ fn entries() -> Vec<(Entry, Entry)> {
         (Entry::Alias(of.clone(), alias), Entry::DeleteAlias(of))
     });
     let mut all = vec![
-        (Entry::Core(core.clone()), Entry::DeleteCore(core.id)),
+        (Entry::Properties(properties.clone()), Entry::DeleteProperties(properties.id)),
         (Entry::Key(Box::new(record)), Entry::DeleteKey(place.clone())),
         (Entry::Grant(grant.clone()), Entry::DeleteGrant(place, grant.id)),
         (Entry::WrappingKey(wrapping.clone()), Entry::DeleteWrappingKey(wrapping.id)),
@@ -97,7 +97,7 @@ fn put(records: &Records<State>, entry: Entry) {
 
 fn counts(records: &Records<State>) -> [usize; 8] {
     let State {
-        cores,
+        properties_by_id,
         keys,
         aliases,
         grants,
@@ -108,7 +108,7 @@ fn counts(records: &Records<State>) -> [usize; 8] {
         stores_changed: _,
     } = &*records.read();
     [
-        cores.len(),
+        properties_by_id.len(),
         keys.len(),
         aliases.len(),
         grants.len(),

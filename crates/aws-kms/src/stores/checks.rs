@@ -1,4 +1,5 @@
-//! The requirements on custom key stores, on their clusters and proxies, and on new keys in them.
+//! Validates custom key stores, the CloudHSM cluster or external key store proxy behind each (its *backing*),
+//! and new keys in them.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +8,7 @@ use strongroom_aws::{Exception, Secret, quoted};
 use crate::call::ApiCall;
 use crate::clusters::CustomerCluster;
 use crate::keys::specs::{KeyOrigin, KeySpec};
-use crate::records::{Backing, KeyCore, KeyStore, ProxyRecord};
+use crate::records::{Backing, KeyStore, ProxyRecord, SharedProperties};
 use crate::state::State;
 use crate::xks::error::NOT_CONNECTED;
 use crate::{Kms, errors};
@@ -33,39 +34,46 @@ impl Kms {
     }
 
     /// Checks that a new key can be created in the custom key store that it names.
-    pub(crate) fn check_new_key_in_store(&self, call: &ApiCall<'_>, core: &KeyCore) -> Result<(), Exception> {
-        let Some(store_id) = &core.store else {
+    pub(crate) fn check_new_key_in_store(
+        &self,
+        call: &ApiCall<'_>,
+        properties: &SharedProperties,
+    ) -> Result<(), Exception> {
+        let Some(store_id) = &properties.store else {
             return Err(errors::validation(format!(
                 "A key with origin {} needs CustomKeyStoreId.",
-                core.origin
+                properties.origin
             )));
         };
-        if core.spec != KeySpec::SymmetricDefault || core.primary.is_some() {
+        if properties.spec != KeySpec::SymmetricDefault || properties.primary.is_some() {
             return Err(errors::unsupported("Custom key stores have symmetric keys in one region only."));
         }
 
         let store = self.find_connected_store(call, store_id)?;
         match &store.backing {
             Backing::Cluster { id, .. }
-                if core.origin == KeyOrigin::AwsCloudHsm && core.external_id.is_none() =>
+                if properties.origin == KeyOrigin::AwsCloudHsm && properties.external_id.is_none() =>
             {
                 let cluster = self
                     .backing_cluster(&store)
                     .ok_or_else(|| errors::store_invalid_state(format!("The cluster {id} is gone.")))?;
                 check_zones(id, &cluster)
             }
-            Backing::Proxy(proxy) if core.origin == KeyOrigin::ExternalKeyStore => {
-                let Some(external_id) = &core.external_id else {
+            Backing::Proxy(proxy) if properties.origin == KeyOrigin::ExternalKeyStore => {
+                let Some(external_id) = &properties.external_id else {
                     return Err(errors::validation("A key with origin EXTERNAL_KEY_STORE needs XksKeyId."));
                 };
                 self.check_external_key(call, proxy, &store.region, external_id)
             }
-            _ => Err(errors::validation(format!("The key store has no keys with origin {}.", core.origin))),
+            _ => Err(errors::validation(format!(
+                "The key store has no keys with origin {}.",
+                properties.origin
+            ))),
         }
     }
 
-    /// Returns one of the caller's clusters if a key store can use it: the cluster must be active, have the
-    /// trust anchor `anchor`, and have HSMs in enough availability zones.
+    /// Returns one of the caller's clusters if a key store can use it. The cluster must be active, have HSMs
+    /// in enough availability zones, and have been initialized with the CA certificate `anchor`.
     pub(super) fn find_usable_cluster(
         &self,
         call: &ApiCall<'_>,
@@ -123,7 +131,8 @@ impl Kms {
             ));
         }
 
-        // Clusters that share a backup history have the same public key.
+        // A cluster also counts as in use if it shares a backup history with that of another key store. Such
+        // clusters have the same public key.
         let cluster_key = self.cluster_public_key(store);
         for sibling in sibling_stores(state, store) {
             if let Some(proxy) = store.proxy()
@@ -149,17 +158,17 @@ impl Kms {
 impl State {
     /// Checks, when a new key is committed, that its key store is still connected and that no other KMS key
     /// uses its external key. Both can change while the key's material is generated.
-    pub(crate) fn check_store_accepts_key(&self, core: &KeyCore) -> Result<(), Exception> {
-        let Some(store_id) = &core.store else { return Ok(()) };
+    pub(crate) fn check_store_accepts_key(&self, properties: &SharedProperties) -> Result<(), Exception> {
+        let Some(store_id) = &properties.store else { return Ok(()) };
         if self.stores.get(store_id).is_none_or(|store| !store.is_connected()) {
             return Err(errors::store_invalid_state("The key store was disconnected."));
         }
 
-        let is_external_key_in_use = core.external_id.is_some()
+        let is_external_key_in_use = properties.external_id.is_some()
             && self
-                .cores
+                .properties_by_id
                 .values()
-                .any(|other| other.store == core.store && other.external_id == core.external_id);
+                .any(|other| other.store == properties.store && other.external_id == properties.external_id);
         if is_external_key_in_use {
             return Err(errors::xks_key_in_use(
                 "Another KMS key uses this external key: each needs its own.",
@@ -205,7 +214,7 @@ fn check_distinct_proxies(first: &ProxyRecord, second: &ProxyRecord) -> Result<(
     Ok(())
 }
 
-/// Checks the characters of `KeyStorePassword`. The model has already checked its length.
+/// Checks the characters of `KeyStorePassword`. Its length has already been checked against the API's model.
 pub(super) fn check_password(password: &Secret) -> Result<(), Exception> {
     if password.expose().bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return Ok(());
@@ -215,7 +224,8 @@ pub(super) fn check_password(password: &Secret) -> Result<(), Exception> {
     ))
 }
 
-/// Returns whether two PEM texts hold the same certificate. Comparing the DER ignores line endings.
+/// Returns whether two PEM strings hold the same certificate. The DER is compared, so line endings don't
+/// matter.
 pub(super) fn is_same_certificate(left: &str, right: &str) -> bool {
     let [left, right] =
         [left, right].map(|pem| strongroom_text::blocks(pem).first().and_then(|block| block.der().ok()));

@@ -1,7 +1,11 @@
 //! Connects and disconnects custom key stores, and keeps the connections to their clusters.
 //!
 //! To connect a CloudHSM key store, KMS logs in to the customer's cluster as `kmsuser` and replaces that
-//! user's password with a random one.
+//! user's password with a random one. The key store's record holds the password *sealed*: encrypted and
+//! authenticated with KMS's sealing key.
+//!
+//! Several machines can share the records. Each machine has its own connections, but only one of them, the
+//! leader, performs the steps that change a key store's state.
 
 use std::sync::Arc;
 use std::thread;
@@ -20,7 +24,7 @@ use crate::{Kms, errors};
 
 /// How long other machines may take to notice that a key store was disconnected, and to log out.
 const LOGOUT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The delay between two checks whether the other machines have logged out.
+/// The delay between checks for whether the other machines have logged out.
 const LOGOUT_POLL_DELAY: Duration = Duration::from_millis(200);
 
 /// This machine's connection to the cluster of a CloudHSM key store.
@@ -31,6 +35,15 @@ pub(crate) struct Connection {
     hsm: Arc<Hsm>,
     /// The sealed password that the key store's record had when the connection was opened.
     sealed_password: Vec<u8>,
+}
+
+/// How far a change of `kmsuser`'s password has progressed.
+#[derive(Clone, Copy)]
+enum PasswordChange {
+    /// The cluster may have either the previous password or the new one.
+    Started,
+    /// The cluster has the new password.
+    Completed,
 }
 
 impl Kms {
@@ -51,7 +64,7 @@ impl Kms {
         let hsm = Arc::new(Hsm::new(cluster.config, kms_user()?, self.open_secret(password)?));
         let connection = Connection { hsm: Arc::clone(&hsm), sealed_password: password.clone() };
         let outdated = self.connections.lock().insert(store_id.to_owned(), connection);
-        // The outdated connection logs out here, after the lock is released.
+        // Dropping the outdated connection logs out, so it happens only after the map is unlocked.
         drop(outdated);
         Ok(hsm)
     }
@@ -64,8 +77,7 @@ impl Kms {
 
     /// Completes the connections and disconnections that callers have requested.
     ///
-    /// Only the leading machine changes the state of a key store, but every machine closes its own
-    /// connections.
+    /// Only the leader changes the state of a key store, but every machine closes its own connections.
     pub(crate) fn update_store_connections(&self) -> Result<(), Exception> {
         let stores: Vec<_> = self.records.read().stores.values().cloned().collect();
         let is_leader = self.records.leads();
@@ -95,7 +107,7 @@ impl Kms {
     /// connection any more.
     fn close_connection(&self, store_id: &str) {
         let connection = self.connections.lock().remove(store_id);
-        // The connection logs out here, after the lock is released.
+        // Dropping the connection logs out, so it happens only after the map is unlocked.
         drop(connection);
     }
 
@@ -128,7 +140,8 @@ impl Kms {
         let cluster = self.wait_for_logouts(store)?;
         check_cluster_is_ready(&cluster)?;
 
-        // If the daemon exited while it was changing the password, the cluster can have either password.
+        // If the daemon exited while it was changing the password, the cluster can have either password. Try
+        // the new one first, and fall back to the previous one.
         let hsm = match next_password.map(|next_password| self.log_in(store, &cluster, next_password)) {
             None | Some(Err(ConnectionError::InvalidCredentials)) => {
                 self.log_in(store, &cluster, password)?
@@ -175,30 +188,32 @@ impl Kms {
 
     /// Gives `kmsuser` a new random password, and returns that password sealed.
     ///
-    /// The record gets the new password before the cluster does, so a crash in between can't lock KMS out.
+    /// The new password is stored before the cluster receives it, so a crash in between can't lock KMS out.
     fn rotate_password(&self, store: &KeyStore, hsm: &Hsm) -> Result<Vec<u8>, ConnectionError> {
         let password = Blob::from(random_hex(PASSWORD_LEN).into_bytes());
         let sealed = self.sealer.seal(SECRET_AAD, &password);
 
-        self.save_passwords(store, None, Some(&sealed))?;
+        self.save_password(store, &sealed, PasswordChange::Started)?;
         hsm.change_password(password).map_err(|error| connection_error(&error))?;
-        self.save_passwords(store, Some(&sealed), None)?;
+        self.save_password(store, &sealed, PasswordChange::Completed)?;
         Ok(sealed)
     }
 
-    /// Commits the sealed passwords of a key store. If `current` is `None`, the current password is kept.
-    fn save_passwords(
+    /// Commits a new sealed password. The record keeps the previous password until the change is completed.
+    fn save_password(
         &self,
         store: &KeyStore,
-        current: Option<&[u8]>,
-        next: Option<&[u8]>,
+        sealed: &[u8],
+        change: PasswordChange,
     ) -> Result<(), ConnectionError> {
         let saved = self.edit_store(&store.id, |latest| {
-            if let Backing::Cluster { password, next_password, .. } = &mut latest.backing {
-                if let Some(current) = current {
-                    *password = current.to_vec();
+            let Backing::Cluster { password, next_password, .. } = &mut latest.backing else { return };
+            match change {
+                PasswordChange::Started => *next_password = Some(sealed.to_vec()),
+                PasswordChange::Completed => {
+                    *password = sealed.to_vec();
+                    *next_password = None;
                 }
-                *next_password = next.map(<[u8]>::to_vec);
             }
         });
         saved.map_err(|error| internal_error(store, &error))
@@ -232,6 +247,7 @@ impl Kms {
 }
 
 fn check_cluster_is_ready(cluster: &CustomerCluster) -> Result<(), ConnectionError> {
+    // `zones` has the availability zone of each active HSM, so an empty list means that there is none.
     if cluster.zones.is_empty() {
         return Err(ConnectionError::InsufficientHsms);
     }

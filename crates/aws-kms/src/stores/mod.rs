@@ -1,10 +1,11 @@
 //! The operations on custom key stores.
 //!
 //! A CloudHSM key store keeps key material in a customer's cluster. An external key store adds a second
-//! encryption by a customer's key manager, which KMS reaches through an XKS proxy.
+//! encryption by a customer's key manager, which KMS reaches through an External Key Store (XKS) proxy. That
+//! cluster or proxy is the key store's [`Backing`].
 //!
 //! `ConnectCustomKeyStore` and `DisconnectCustomKeyStore` only change a key store's state and wake the
-//! worker, which does the rest in [`connections`].
+//! background worker, which does the rest in [`connections`].
 
 mod checks;
 pub(crate) mod connections;
@@ -23,11 +24,13 @@ use crate::{Kms, errors};
 use checks::{check_name_unused, check_password, inactive_cluster, is_same_certificate};
 use proxy_input::ProxyInput;
 
-/// The maximum number of custom key stores of an account in a region.
+/// The maximum number of custom key stores per account and region.
 const MAX_STORES: usize = 10;
 const DEFAULT_PAGE_SIZE: usize = 10;
-/// The associated data with which the credentials of key stores are sealed, so that no other sealed value
-/// passes as one.
+/// The number of hexadecimal digits after `cks-` in a key store's ID.
+const STORE_ID_LEN: usize = 17;
+/// The associated data for encrypting the credentials of key stores, so that no other encrypted value is
+/// accepted as a credential.
 const SECRET_AAD: &[u8] = b"key store";
 
 /// The input of the operations that take only a key store.
@@ -87,7 +90,7 @@ impl Kms {
             _ => self.new_cluster_backing(call, input)?,
         };
         let store = KeyStore {
-            id: format!("cks-{}", random_hex(17)),
+            id: format!("cks-{}", random_hex(STORE_ID_LEN)),
             account: call.caller.account.clone(),
             region: call.caller.region.clone(),
             name,
@@ -97,7 +100,8 @@ impl Kms {
             backing,
         };
 
-        // AWS first contacts a proxy behind a VPC endpoint service in `ConnectCustomKeyStore`.
+        // Test now that a public proxy is healthy. A proxy behind a VPC endpoint service is skipped, because
+        // AWS sends it no request before `ConnectCustomKeyStore`.
         if let Some(proxy) = store.proxy()
             && !proxy.is_in_vpc()
         {
@@ -138,6 +142,7 @@ impl Kms {
         }
 
         check_password(&password)?;
+        // The lookup only validates the cluster. The record needs nothing but its ID.
         self.find_usable_cluster(call, &id, &anchor)?;
         Ok(Backing::Cluster { id, anchor, password: self.seal_secret(&password), next_password: None })
     }
@@ -206,6 +211,7 @@ impl Kms {
         let updated = self.updated_store(call, &store, input)?;
 
         self.change(|state| {
+            // The update was validated without a lock, so reject it if the key store has changed since then.
             if state.stores.get(&store.id).is_none_or(|latest| **latest != store) {
                 return Err(errors::store_invalid_state(
                     "The key store changed while this call was carried out: call UpdateCustomKeyStore again.",
@@ -253,7 +259,8 @@ impl Kms {
                 }
                 self.update_proxy(proxy, input.proxy, store.state)?;
 
-                // A proxy behind a VPC endpoint service is reachable only while the key store is connected.
+                // Test the health of a changed proxy, if possible. A proxy behind a VPC endpoint service is
+                // reachable only while the key store is connected.
                 let is_reachable = !proxy.is_in_vpc() || store.is_connected();
                 if is_reachable && store.proxy() != Some(proxy) {
                     self.check_proxy(call.operation, proxy, &store.region)?;
@@ -271,7 +278,7 @@ impl Kms {
         let id = self.find_store(call, &input.custom_key_store_id)?.id;
 
         self.change(|state| {
-            if state.cores.values().any(|core| core.store.as_ref() == Some(&id)) {
+            if state.properties_by_id.values().any(|properties| properties.store.as_ref() == Some(&id)) {
                 return Err(errors::store_has_keys(
                     "The key store has keys: call ScheduleKeyDeletion for each, and wait until they are \
                      deleted.",

@@ -1,4 +1,4 @@
-//! Converts the `XksProxy…` members of a request to the proxy record of an external key store.
+//! Converts the `XksProxy…` members of a request to the record of an External Key Store (XKS) proxy.
 
 use serde::Deserialize;
 use strongroom_aws::{Exception, Secret};
@@ -33,7 +33,7 @@ impl ProxyInput {
             && self.xks_proxy_authentication_credential.is_none()
     }
 
-    /// Returns whether the request has a member that decides which server KMS connects to.
+    /// Returns whether the request has a member that determines which server KMS connects to.
     fn changes_endpoint(&self) -> bool {
         self.xks_proxy_connectivity.is_some()
             || self.xks_proxy_uri_endpoint.is_some()

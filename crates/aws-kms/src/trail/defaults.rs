@@ -1,4 +1,4 @@
-//! The default values that AWS's CloudTrail events show for members that a request has left out.
+//! Fills in default values for omitted request members, because AWS's CloudTrail events show them.
 
 use serde_json::{Map, Value, json};
 
@@ -32,6 +32,7 @@ fn defaults_for(operation: &str, request: &Map<String, Value>) -> Value {
 }
 
 fn create_key_defaults(request: &Map<String, Value>) -> Value {
+    // The event shows the spec under both of its names, whichever the request has used.
     let spec = request.get("keySpec").or_else(|| request.get("customerMasterKeySpec"));
     let spec = spec.cloned().unwrap_or_else(|| SYMMETRIC.into());
 

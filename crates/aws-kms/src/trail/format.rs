@@ -10,7 +10,7 @@ use super::defaults::with_defaults;
 use crate::API;
 use crate::records::{AliasPlace, KeyPlace};
 
-/// The name of the event in which KMS copies the shared properties of a primary key to its replicas.
+/// The name of the event that reports that a primary key's shared properties were copied to its replicas.
 pub(super) const SYNCHRONIZATION_EVENT: &str = "SynchronizeMultiRegionKey";
 
 /// Returns the event of an API call, in the caller's region.
@@ -18,7 +18,8 @@ pub(super) fn call_event(call: FinishedCall<'_>, event_id: &str) -> Value {
     let FinishedCall { caller, operation, now, request, details, outcome } = call;
     let request = with_defaults(operation.name, request);
 
-    // A replica that the call has changed appears only in the event for the replica's own region.
+    // A call can also change a replica in another region. Leave that replica out, because `replica_event`
+    // reports it in its own region.
     let keys = details.keys.iter().filter(|place| place.region == caller.region);
     let alias = request["aliasName"].as_str().map(|name| AliasPlace::for_caller(caller, name));
     let resources = keys.map(key_resource).chain(alias.iter().map(alias_resource)).collect();
@@ -34,7 +35,7 @@ pub(super) fn call_event(call: FinishedCall<'_>, event_id: &str) -> Value {
     event
 }
 
-/// Returns the second event that a successful `ReplicateKey` or `UpdatePrimaryRegion` leaves, in the region
+/// Returns the second event that a successful `ReplicateKey` or `UpdatePrimaryRegion` causes, in the region
 /// of the replica. Returns `None` for the event of any other call.
 pub(super) fn replica_event(call_event: &Value) -> Option<Value> {
     if call_event.get("errorCode").is_some() {
@@ -84,7 +85,7 @@ fn replica_promotion_event(call_event: &Value) -> Option<Value> {
     Some(event)
 }
 
-/// Returns the event for work that KMS has done on a key without a caller.
+/// Returns the event for work that KMS has done on a key by itself, such as a scheduled rotation.
 pub(super) fn service_event(key: &KeyPlace, event_name: &str, now: Timestamp) -> Value {
     let mut event = json!({
         "eventVersion": "1.08",
@@ -106,6 +107,7 @@ pub(super) fn service_event(key: &KeyPlace, event_name: &str, now: Timestamp) ->
         "eventCategory": "Management",
     });
 
+    // A synchronization is reported as an API call, although it has no caller.
     if event_name == SYNCHRONIZATION_EVENT {
         event["eventType"] = "AwsApiCall".into();
         event["requestID"] = request_id().into();

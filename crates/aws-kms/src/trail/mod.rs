@@ -1,5 +1,5 @@
-//! Writes CloudTrail events to the [trail](strongroom_aws::trail), both for API calls and for the work that
-//! KMS does by itself.
+//! Writes CloudTrail events to a log file, the [trail](strongroom_aws::trail). There are events both for API
+//! calls and for the work that KMS does by itself.
 
 mod defaults;
 mod format;
@@ -51,11 +51,12 @@ impl Kms {
         event_id
     }
 
-    /// Writes a `SynchronizeMultiRegionKey` event in the region of the primary key, if a key has replicas.
+    /// Writes a `SynchronizeMultiRegionKey` event in the region of the primary key. Does nothing unless the
+    /// key that `place` identifies exists in several regions.
     pub(crate) fn log_synchronization(&self, place: &KeyPlace, now: Timestamp) {
         let state = self.records.read();
-        if let Some(core) = state.cores.get(&place.id)
-            && let Some(primary_region) = &core.primary
+        if let Some(properties) = state.properties_by_id.get(&place.id)
+            && let Some(primary_region) = &properties.primary
             && state.has_related_keys(place)
         {
             let primary = KeyPlace { region: primary_region.clone(), ..place.clone() };

@@ -38,7 +38,7 @@ pub struct ProxyAddress {
     pub time_limit: Duration,
 }
 
-/// An HTTP client for each configured proxy, with the proxy's host name.
+/// The lowercase host name and the HTTP client of each configured proxy.
 pub(crate) struct ProxyClients(Vec<(String, Agent)>);
 
 impl ProxyClients {
@@ -82,7 +82,8 @@ impl ProxyClients {
         let path = format!("{}{path}", proxy.path);
         let body = body.to_string();
 
-        // Signature Version 4. The credential scope starts with the date part of the timestamp, `YYYYMMDD`.
+        // Sign the request with Signature Version 4. The credential scope starts with the timestamp's date,
+        // `YYYYMMDD`.
         let timestamp = Timestamp::now().to_amz_date();
         let scope = [&timestamp[..8], region, SIGNING_SERVICE];
         let headers = [("host", host.to_owned()), ("x-amz-date", timestamp.clone())];

@@ -1,4 +1,5 @@
-//! The ways in which a call to an XKS proxy can fail, and the messages that KMS returns for them.
+//! The ways in which a call to an External Key Store (XKS) proxy can fail, and the messages that KMS returns
+//! for them.
 //!
 //! KMS reports most of these failures with the same exception, so clients distinguish them by message. The
 //! messages are therefore those of the XKS specification (section "Error codes", "KMS Considerations").
@@ -53,11 +54,11 @@ pub(super) enum ProxyError {
     Refused(ProxyException),
 }
 
-/// The message for a proxy that decrypts to something other than what KMS had it encrypt.
+/// The message for a proxy whose decryption doesn't return the data that KMS had asked it to encrypt.
 pub(crate) const WRONG_PLAINTEXT: &str = "The ciphertext that the external key store proxy submitted for \
     decryption, or the encryption context, is corrupted, missing, or otherwise invalid.";
 
-/// The message for a request that needs an external key store that isn't connected.
+/// The message for a request to use an external key store while it isn't connected.
 pub(crate) const NOT_CONNECTED: &str = "This KMS key is in a custom key store that is not connected to its \
     external key store proxy. Connect the external key store and try the request again.";
 
@@ -65,8 +66,8 @@ const UNREACHABLE: &str = "AWS KMS cannot communicate with the external key stor
     transient network issue. If you see this error repeatedly, verify that your external key store proxy is \
     active and is connected to the network, and that its endpoint URI is correct in your external keystore.";
 
-const UNREADABLE: &str = "AWS KMS cannot interpret the response from the external key store proxy. If you \
-    see this error repeatedly, report it to your external key store proxy administrator.";
+const INVALID_RESPONSE: &str = "AWS KMS cannot interpret the response from the external key store proxy. \
+    If you see this error repeatedly, report it to your external key store proxy administrator.";
 
 impl fmt::Display for ProxyError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -87,7 +88,7 @@ impl fmt::Display for ProxyError {
                 "AWS KMS cannot establish a TLS connection to the external key store proxy. Verify the TLS \
                  configuration, including its certificate.",
             ),
-            Self::Invalid => out.write_str(UNREADABLE),
+            Self::Invalid => out.write_str(INVALID_RESPONSE),
             Self::Refused(exception) => out.write_str(exception.kms_message()),
         }
     }
@@ -97,7 +98,7 @@ impl ProxyException {
     /// Returns the message that KMS sends to its own caller when a proxy reports this error.
     fn kms_message(self) -> &'static str {
         match self {
-            Self::Validation => UNREADABLE,
+            Self::Validation => INVALID_RESPONSE,
             Self::InvalidState => {
                 "The external key associated with this KMS key in an external key store is not enabled in \
                  the external key manager. Enable the external key in the external key manager and retry the \

@@ -1,5 +1,5 @@
-//! The XKS proxy operations that KMS calls for an external key store: health, key metadata, encrypt and
-//! decrypt.
+//! The operations that KMS calls on the proxy of an external key store (XKS): health, key metadata, encrypt
+//! and decrypt.
 //!
 //! A key in an external key store encrypts twice. KMS's own cluster encrypts the plaintext, and the external
 //! key manager then encrypts the result.
@@ -121,7 +121,7 @@ impl Kms {
         )))
     }
 
-    /// Has the external key manager encrypt `data`, which is the output of KMS's own cluster.
+    /// Encrypts `data`, the output of KMS's own cluster, a second time in the external key manager.
     ///
     /// The result consists of the lengths of the IV and of the metadata, one byte each, followed by the IV,
     /// the metadata, the tag and the ciphertext.
@@ -132,6 +132,7 @@ impl Kms {
         aad: &[u8],
         data: &Blob,
     ) -> Result<Blob, Exception> {
+        // The proxy receives only a digest of the additional authenticated data.
         let aad = Sha256::digest(aad);
         let body = json!({
             "requestMetadata": request_metadata(call, Some(&key.arn())),
@@ -147,6 +148,8 @@ impl Kms {
         let tag = binary_member(&response, "authenticationTag").ok_or_else(invalid_response)?;
         let ciphertext = binary_member(&response, "ciphertext").ok_or_else(invalid_response)?;
 
+        // The proxy returns a digest of these fields, which shows that they weren't corrupted after the
+        // encryption.
         let integrity_value = Sha256::digest([&aad[..], &metadata, &iv, &ciphertext, &tag].concat());
         let is_valid = matches!(iv.len(), 12 | 16)
             && tag.len() == TAG_LEN
@@ -157,11 +160,12 @@ impl Kms {
             return Err(invalid_response());
         }
 
+        // The check above has limited both lengths, so each fits into a byte.
         let lengths = [iv.len(), metadata.len()].map(|len| u8::try_from(len).unwrap_or_default());
         Ok(Blob::from([&lengths[..], &iv, &metadata, &tag, &ciphertext].concat()))
     }
 
-    /// Has the external key manager decrypt the result of [`Self::encrypt_externally`].
+    /// Decrypts the result of [`Self::encrypt_externally`] in the external key manager.
     pub(crate) fn decrypt_externally(
         &self,
         call: &ApiCall<'_>,
@@ -201,10 +205,10 @@ impl Kms {
         operation: &str,
         body: &Value,
     ) -> Result<Value, Exception> {
-        let external_id = key.core.external_id.as_deref().unwrap_or_default();
+        let external_id = key.properties.external_id.as_deref().unwrap_or_default();
         call.add_event_data("xksKeyId", external_id);
 
-        let store = key.core.store.as_ref().and_then(|id| self.records.read().stores.get(id).cloned());
+        let store = key.properties.store.as_ref().and_then(|id| self.records.read().stores.get(id).cloned());
         let proxy = store.as_ref().and_then(|store| store.proxy()).ok_or_else(invalid_response)?;
 
         let path = format!("/keys/{external_id}/{operation}");

@@ -56,7 +56,7 @@ static API: Api = Api {
 /// An XKS proxy, which a [`strongroom_http::Server`] serves.
 pub struct XksServer {
     access: Access,
-    /// The path below which all operations are.
+    /// The path prefix of all operations.
     base_path: String,
     /// The cluster whose keys the proxy offers.
     cluster: LazyHsm,
@@ -145,6 +145,7 @@ impl XksServer {
         let key = self.hsm()?.find(&key_name(key_id)).map_err(cluster_error)?;
 
         let algorithm = if key.key_type == Some(KeyType::Aes) { "AES" } else { "OTHER" };
+        // The size of a secret key is in bytes, and the spec is in bits.
         let spec = format!("{algorithm}_{}", 8 * key.size);
         let usages: Vec<_> = KEY_USAGES
             .into_iter()
@@ -178,8 +179,9 @@ impl XksServer {
         });
 
         if wants_integrity_value {
-            // The digest is computed before the trial decryption, so that any corruption of the bytes after
-            // the trial shows as a mismatch (Appendix C of the specification).
+            // The integrity value vouches that the ciphertext can be decrypted, so a trial decryption
+            // follows. The digest is computed first, so that KMS sees a mismatch if the bytes are corrupted
+            // after the trial (Appendix C of the specification).
             let parts = [aad.as_slice(), iv, ciphertext, tag];
             let digest = parts.iter().fold(Sha256::new(), Digest::chain_update).finalize();
             if hsm.open(&key, &aad, &sealed).map_err(cluster_error)? != plaintext {
@@ -197,7 +199,8 @@ impl XksServer {
 
         let iv = request.initialization_vector.0;
         let tag = request.authentication_tag.0;
-        // `encrypt` never returns metadata, so a ciphertext with metadata comes from another proxy.
+        // Reject anything that `encrypt` can't have produced: it uses these lengths, and never returns
+        // metadata.
         if iv.len() != IV_LEN || tag.len() != TAG_LEN || !request.ciphertext_metadata.0.is_empty() {
             return Err(XksError::new(400, ProxyException::InvalidCiphertext, "it isn't from this proxy"));
         }

@@ -6,13 +6,14 @@ use strongroom_aws::policy::GlobalContext;
 use super::{PolicyContext, Values, json_values, values_by_name};
 
 impl PolicyContext<'_> {
-    /// Returns the values of a condition key without the prefix `kms:`. `name` must be in lower case.
+    /// Returns the values of a condition key that doesn't start with `kms:`. `name` must be in lower case.
     pub(super) fn global_values(&self, name: &str) -> Values {
         if let Some(tag_key) = name.strip_prefix("aws:requesttag/") {
             return values_by_name(self.request_tags(), tag_key);
         }
 
         if name == "aws:tagkeys" {
+            // `UntagResource` has a list of tag keys instead of whole tags.
             if self.action == "UntagResource" {
                 return self.call.input.pointer("/TagKeys").and_then(json_values);
             }

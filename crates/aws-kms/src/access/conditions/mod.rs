@@ -13,9 +13,9 @@ use strongroom_aws::{DAY, Timestamp};
 use super::RequestContext;
 use super::identifiers::{KeyIdForms, resolve};
 use crate::call::ApiCall;
-use crate::crypto::recipient::measurement;
+use crate::crypto::recipient::attested_pcr;
 use crate::keys::specs::SYMMETRIC;
-use crate::records::{KeyCore, KeyPlace};
+use crate::records::{KeyPlace, SharedProperties};
 use crate::state::State;
 use Source::{Computed, Constant, Member, MemberOr, ServicesOnly};
 
@@ -25,15 +25,16 @@ pub(super) struct PolicyContext<'a> {
     /// The permission that the call needs, such as `Encrypt`.
     pub(super) action: &'a str,
     pub(super) state: &'a State,
+    /// The account, region and ID of the KMS key.
     pub(super) place: &'a KeyPlace,
-    pub(super) core: &'a KeyCore,
+    pub(super) properties: &'a SharedProperties,
     pub(super) tags: &'a BTreeMap<String, String>,
     pub(super) request: &'a RequestContext<'a>,
     /// Returns the time since which the key has been unused, as far as KMS knows.
     pub(super) idle_since: &'a dyn Fn() -> Timestamp,
 }
 
-/// The values of a condition key, or `None` if the request doesn't have the key.
+/// The values of a condition key, or `None` if the condition key isn't set for the request.
 type Values = Option<Vec<String>>;
 
 /// The source of a condition key's values.
@@ -46,12 +47,12 @@ enum Source {
     Constant(&'static str),
     /// A function of the KMS key, the caller, or several members of the request.
     Computed(fn(&PolicyContext<'_>) -> Values),
-    /// No value: only requests from AWS services have the condition key, and no service calls this KMS.
+    /// No value. AWS sets the condition key only for requests from its services, which don't call this KMS.
     ServicesOnly,
 }
 
 /// In [`CONDITION_KEYS`], an empty list of actions stands for all actions.
-const ALL: &[&str] = &[];
+const ALL_ACTIONS: &[&str] = &[];
 const CREATE_GRANT: &[&str] = &["CreateGrant"];
 const DATA_KEYS: &[&str] = &[
     "GenerateDataKey",
@@ -64,20 +65,20 @@ const KEY_PAIRS: &[&str] = &["GenerateDataKeyPair", "GenerateDataKeyPairWithoutP
 const SIGNATURES: &[&str] = &["Sign", "Verify"];
 const WRAPPING: &[&str] = &["GetParametersForImport"];
 
-/// Each row has a condition key without its prefix `kms:`, the actions for which the key has a value, and the
-/// source of the value. No row names `CreateKey`, because no key policy is evaluated for that action.
+/// Each row has a condition key without its prefix `kms:`, the actions for which it's set, and the source of
+/// its values. No row lists `CreateKey`, because no key policy is evaluated for that action.
 const CONDITION_KEYS: &[(&str, &[&str], Source)] = &[
     ("BypassPolicyLockoutSafetyCheck", &["PutKeyPolicy"], Member("/BypassPolicyLockoutSafetyCheck")),
-    ("CallerAccount", ALL, Computed(|context| single(&context.call.caller.account))),
-    ("CustomerMasterKeySpec", ALL, Computed(|context| single(context.core.spec))),
-    ("CustomerMasterKeyUsage", ALL, Computed(|context| single(context.core.usage))),
+    ("CallerAccount", ALL_ACTIONS, Computed(|context| single_value(&context.call.caller.account))),
+    ("CustomerMasterKeySpec", ALL_ACTIONS, Computed(|context| single_value(context.properties.spec))),
+    ("CustomerMasterKeyUsage", ALL_ACTIONS, Computed(|context| single_value(context.properties.usage))),
     ("DataKeyPairSpec", KEY_PAIRS, Member("/KeyPairSpec")),
     ("EncapsulationAlgorithm", &["Decapsulate", "Encapsulate"], Member("/EncapsulationAlgorithm")),
     ("EncryptionAlgorithm", &["Decrypt", "Encrypt"], MemberOr("/EncryptionAlgorithm", SYMMETRIC)),
     ("EncryptionAlgorithm", &["ReEncryptFrom"], MemberOr("/SourceEncryptionAlgorithm", SYMMETRIC)),
     ("EncryptionAlgorithm", &["ReEncryptTo"], MemberOr("/DestinationEncryptionAlgorithm", SYMMETRIC)),
     ("EncryptionAlgorithm", DATA_KEYS, Constant(SYMMETRIC)),
-    ("EncryptionContextKeys", ALL, Computed(encryption_context_keys)),
+    ("EncryptionContextKeys", ALL_ACTIONS, Computed(encryption_context_keys)),
     ("ExpirationModel", IMPORT, Member("/ExpirationModel")),
     ("GrantConstraintSourceArn", CREATE_GRANT, Member("/Constraints/SourceArn")),
     ("GrantConstraintType", CREATE_GRANT, Computed(grant_constraint_type)),
@@ -86,19 +87,19 @@ const CONDITION_KEYS: &[(&str, &[&str], Source)] = &[
     ("GranteePrincipal", CREATE_GRANT, Member("/GranteePrincipal")),
     ("GranteeServicePrincipal", CREATE_GRANT, Member("/GranteeServicePrincipal")),
     ("KeyAgreementAlgorithm", &["DeriveSharedSecret"], Member("/KeyAgreementAlgorithm")),
-    ("KeyOrigin", ALL, Computed(|context| single(context.core.origin))),
-    ("KeySpec", ALL, Computed(|context| single(context.core.spec))),
-    ("KeyUsage", ALL, Computed(|context| single(context.core.usage))),
+    ("KeyOrigin", ALL_ACTIONS, Computed(|context| single_value(context.properties.origin))),
+    ("KeySpec", ALL_ACTIONS, Computed(|context| single_value(context.properties.spec))),
+    ("KeyUsage", ALL_ACTIONS, Computed(|context| single_value(context.properties.usage))),
     ("MacAlgorithm", &["GenerateMac", "VerifyMac"], Member("/MacAlgorithm")),
     ("MessageType", SIGNATURES, MemberOr("/MessageType", "RAW")),
-    ("MultiRegion", ALL, Computed(|context| single(context.core.primary.is_some()))),
-    ("MultiRegionKeyType", ALL, Computed(multi_region_key_type)),
+    ("MultiRegion", ALL_ACTIONS, Computed(|context| single_value(context.properties.primary.is_some()))),
+    ("MultiRegionKeyType", ALL_ACTIONS, Computed(multi_region_key_type)),
     ("PolicyName", &["GetKeyPolicy", "PutKeyPolicy"], MemberOr("/PolicyName", "default")),
     ("PrimaryRegion", &["UpdatePrimaryRegion"], Member("/PrimaryRegion")),
     ("ReEncryptOnSameKey", &["ReEncryptFrom", "ReEncryptTo"], Computed(re_encrypt_on_same_key)),
     ("ReplicaRegion", &["ReplicateKey"], Member("/ReplicaRegion")),
-    ("RequestAlias", ALL, Computed(|context| context.request.alias.and_then(single))),
-    ("ResourceAliases", ALL, Computed(resource_aliases)),
+    ("RequestAlias", ALL_ACTIONS, Computed(|context| context.request.alias.and_then(single_value))),
+    ("ResourceAliases", ALL_ACTIONS, Computed(resource_aliases)),
     ("RetiringPrincipal", CREATE_GRANT, Member("/RetiringPrincipal")),
     ("RetiringServicePrincipal", CREATE_GRANT, Member("/RetiringServicePrincipal")),
     ("RotationPeriodInDays", &["EnableKeyRotation"], MemberOr("/RotationPeriodInDays", "365")),
@@ -110,7 +111,7 @@ const CONDITION_KEYS: &[(&str, &[&str], Source)] = &[
     ("SigningAlgorithm", SIGNATURES, Member("/SigningAlgorithm")),
     ("TrailingDaysWithoutKeyUsage", &["DisableKey", "ScheduleKeyDeletion"], Computed(idle_days)),
     ("ValidTo", IMPORT, Member("/ValidTo")),
-    ("ViaService", ALL, ServicesOnly),
+    ("ViaService", ALL_ACTIONS, ServicesOnly),
     ("WrappingAlgorithm", WRAPPING, Member("/WrappingAlgorithm")),
     ("WrappingKeySpec", WRAPPING, Member("/WrappingKeySpec")),
 ];
@@ -120,9 +121,9 @@ const ENCRYPTION_CONTEXT_PREFIX: &str = "encryptioncontext:";
 /// The prefix, after `kms:`, of the condition keys that test the recipient's attestation document.
 const ATTESTATION_PREFIX: &str = "recipientattestation:";
 
-/// The name prefix and the number of the platform configuration registers (PCRs) in an attestation document,
-/// for Nitro Enclaves and for NitroTPM.
-const REGISTERS: [(&str, u8); 2] = [("pcr", 32), ("nitrotpmpcr", 24)];
+/// The banks of platform configuration registers (PCRs) in attestation documents, for Nitro Enclaves and for
+/// NitroTPM: the prefix of a register's name in a condition key, and the number of registers in the bank.
+const PCR_BANKS: [(&str, u8); 2] = [("pcr", 32), ("nitrotpmpcr", 24)];
 
 /// The types of grant constraint on the encryption context, and their JSON Pointers in `CreateGrant`.
 const GRANT_CONSTRAINTS: [(&str, &str); 2] = [
@@ -130,14 +131,14 @@ const GRANT_CONSTRAINTS: [(&str, &str); 2] = [
     ("EncryptionContextSubset", "/Constraints/EncryptionContextSubset"),
 ];
 
-/// Whether requests to this KMS can have a condition key.
+/// Whether a condition key is ever set for requests to this KMS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ConditionKeySupport {
-    /// Requests can have the key.
+    /// The condition key is set for some requests.
     Supported,
-    /// Only requests from AWS services have the key.
+    /// The condition key is set only for requests from AWS services.
     ServicesOnly,
-    /// AWS KMS doesn't define the key.
+    /// AWS KMS doesn't define the condition key.
     Unknown,
 }
 
@@ -160,9 +161,10 @@ impl ConditionKeySupport {
     }
 }
 
+/// Returns whether `name` is a PCR, such as `pcr8`, or `imagesha384`, which is another name for PCR 0.
 fn is_known_register(name: &str) -> bool {
     name == "imagesha384"
-        || REGISTERS.iter().any(|(prefix, count)| {
+        || PCR_BANKS.iter().any(|(prefix, count)| {
             let index = name.strip_prefix(prefix).and_then(|digits| digits.parse::<u8>().ok());
             index.is_some_and(|index| index < *count)
         })
@@ -189,7 +191,7 @@ impl PolicyContext<'_> {
         if let Some(register) = name.strip_prefix(ATTESTATION_PREFIX) {
             let encoded = self.call.input.pointer("/Recipient/AttestationDocument")?.as_str()?;
             let document = Base64::decode_vec(encoded).ok()?;
-            return single(measurement(&document, register)?);
+            return single_value(attested_pcr(&document, register)?);
         }
 
         let (_, _, source) = CONDITION_KEYS.iter().find(|(key, actions, _)| {
@@ -197,8 +199,8 @@ impl PolicyContext<'_> {
         })?;
         match source {
             Member(pointer) => self.member_values(pointer),
-            MemberOr(pointer, default) => self.member_values(pointer).or_else(|| single(default)),
-            Constant(value) => single(value),
+            MemberOr(pointer, default) => self.member_values(pointer).or_else(|| single_value(default)),
+            Constant(value) => single_value(value),
             Computed(compute) => compute(self),
             ServicesOnly => None,
         }
@@ -235,7 +237,7 @@ impl PolicyContext<'_> {
 
 fn grant_constraint_type(context: &PolicyContext<'_>) -> Values {
     let (kind, _) = context.grant_constraint()?;
-    single(kind)
+    single_value(kind)
 }
 
 fn encryption_context_keys(context: &PolicyContext<'_>) -> Values {
@@ -243,16 +245,16 @@ fn encryption_context_keys(context: &PolicyContext<'_>) -> Values {
 }
 
 fn multi_region_key_type(context: &PolicyContext<'_>) -> Values {
-    let primary_region = context.core.primary.as_ref()?;
-    single(if *primary_region == context.place.region { "PRIMARY" } else { "REPLICA" })
+    let primary_region = context.properties.primary.as_ref()?;
+    single_value(if *primary_region == context.place.region { "PRIMARY" } else { "REPLICA" })
 }
 
-/// Returns whether `ReEncrypt` decrypts and encrypts with the same key. The operation looks up its source key
-/// before its destination key, so the call's first key is the source.
+/// Computes whether `ReEncrypt` decrypts and encrypts with the same key. The operation looks up its source
+/// key before its destination key, so the call's first key is the source.
 fn re_encrypt_on_same_key(context: &PolicyContext<'_>) -> Values {
     let destination_id = context.call.input.pointer("/DestinationKeyId")?.as_str()?;
     let destination = resolve(context.state, context.call.caller, destination_id, KeyIdForms::IdOrAlias).ok();
-    single(destination.is_some() && destination == context.call.first_key())
+    single_value(destination.is_some() && destination == context.call.first_key())
 }
 
 fn resource_aliases(context: &PolicyContext<'_>) -> Values {
@@ -261,20 +263,20 @@ fn resource_aliases(context: &PolicyContext<'_>) -> Values {
 
 fn idle_days(context: &PolicyContext<'_>) -> Values {
     let idle_millis = context.call.now.millis() - (context.idle_since)().millis();
-    single(idle_millis.max(0) / (DAY * 1000))
+    single_value(idle_millis.max(0) / (DAY * 1000))
 }
 
-fn single(value: impl ToString) -> Values {
+fn single_value(value: impl ToString) -> Values {
     Some(vec![value.to_string()])
 }
 
-/// Converts a member of a request to the values of a condition key. Numbers lose their fraction, so that a
-/// timestamp has whole seconds, which both date and numeric operators can compare.
+/// Converts a member of a request to the values of a condition key. Numbers are truncated, so that a
+/// timestamp becomes whole seconds, which both date and numeric operators can compare.
 fn json_values(value: &Value) -> Values {
     match value {
-        Value::String(text) => single(text),
-        Value::Number(number) => single(number.to_string().split('.').next().unwrap_or_default()),
-        Value::Bool(is_set) => single(is_set),
+        Value::String(text) => single_value(text),
+        Value::Number(number) => single_value(number.to_string().split('.').next().unwrap_or_default()),
+        Value::Bool(is_set) => single_value(is_set),
         Value::Array(items) => Some(items.iter().filter_map(json_values).flatten().collect()),
         Value::Null | Value::Object(_) => None,
     }

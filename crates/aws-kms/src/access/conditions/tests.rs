@@ -81,19 +81,19 @@ struct Asked {
     action: &'static str,
     input: Value,
     caller: Caller,
-    core: KeyCore,
+    properties: SharedProperties,
     context: Option<crate::access::EncryptionContext>,
 }
 
 impl Asked {
     fn new(action: &'static str, input: Value) -> Self {
         let caller = Caller::new("111111111111".parse().unwrap(), "us-east-1".parse().unwrap(), "");
-        let core = KeyCore {
+        let properties = SharedProperties {
             id: ID.to_owned(),
             origin: KeyOrigin::External,
-            ..crate::testing::core(KeySpec::Rsa2048, KeyUsage::SignVerify)
+            ..crate::testing::properties(KeySpec::Rsa2048, KeyUsage::SignVerify)
         };
-        Self { action, input, caller, core, context: None }
+        Self { action, input, caller, properties, context: None }
     }
 
     fn values(&self, name: &str) -> Vec<String> {
@@ -115,7 +115,7 @@ impl Asked {
             action: self.action,
             state: &state,
             place: &place,
-            core: &self.core,
+            properties: &self.properties,
             tags: &BTreeMap::from([("Team".to_owned(), "blue".to_owned())]),
             request: &RequestContext { encryption_context: self.context.as_ref(), alias: Some("alias/a") },
             idle_since: &|| now.plus_seconds(-3 * DAY + 1),
@@ -269,7 +269,7 @@ fn keys_and_callers_give_condition_keys_their_values() {
     }
     asked.caller.origin.agent = "boto3".to_owned();
     asked.caller.identity = Some("user/team/ann".to_owned().try_into().unwrap());
-    asked.core.primary = Some("us-east-1".parse().unwrap());
+    asked.properties.primary = Some("us-east-1".parse().unwrap());
     for (key, values) in [
         ("kms:MultiRegion", "true"),
         ("kms:MultiRegionKeyType", "PRIMARY"),
@@ -281,7 +281,7 @@ fn keys_and_callers_give_condition_keys_their_values() {
         assert_eq!(asked.values(key).join(" "), values, "{key}");
     }
     asked.caller.identity = Some("role/app".to_owned().try_into().unwrap());
-    asked.core.primary = Some("eu-west-1".parse().unwrap());
+    asked.properties.primary = Some("eu-west-1".parse().unwrap());
     for (key, values) in [
         ("kms:MultiRegionKeyType", "REPLICA"),
         ("aws:MultiFactorAuthPresent", "false"),

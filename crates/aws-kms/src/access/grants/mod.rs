@@ -1,4 +1,5 @@
-//! The operations on grants. A grant allows one principal to perform some operations with one key.
+//! The operations on grants. A grant allows one principal to perform some operations with one key. The key is
+//! identified by a [`KeyPlace`]: its account, region and ID.
 //!
 //! [`rules`] validates new grants, and [`permission`] decides what an existing grant allows.
 
@@ -30,7 +31,7 @@ const MAX_GRANTS: usize = 50_000;
 /// The number of hexadecimal digits in a grant ID.
 const GRANT_ID_LEN: usize = 64;
 const DEFAULT_PAGE_SIZE: usize = 50;
-/// The associated data with which grant tokens are sealed, so that no other sealed value passes as one.
+/// The associated data for encrypting grant tokens, so that no other encrypted value is accepted as one.
 const TOKEN_AAD: &[u8] = b"grant token";
 
 #[derive(Deserialize)]
@@ -82,6 +83,7 @@ pub(crate) struct DeleteGrantInput {
 
 impl CreateGrantInput {
     fn into_grant(mut self, call: &ApiCall<'_>, key: &KeyPlace) -> Grant {
+        // Normalize the list, so that `is_retry_of` ignores order and duplicates.
         self.operations.sort_unstable();
         self.operations.dedup();
 
@@ -108,7 +110,7 @@ impl Kms {
         input: CreateGrantInput,
     ) -> Result<Value, Exception> {
         let key = self.find_by_id(call, &input.key_id, StateRule::Grant)?;
-        check_request(&input, &key.place().region, &key.core)?;
+        check_request(&input, &key.place().region, &key.properties)?;
 
         let is_dry_run = input.dry_run;
         let grant = input.into_grant(call, key.place());
@@ -118,8 +120,9 @@ impl Kms {
         Ok(json!({"GrantToken": self.seal_grant_token(key.place(), &id)?, "GrantId": id}))
     }
 
-    /// Checks that the caller may hand out the permissions in `grant`. A caller whom the key's policy allows
-    /// `CreateGrant` may grant anything. A caller who is authorized only by a grant can't exceed that grant.
+    /// Checks that the caller may hand out the permissions in `grant`. If the key's policy allows the caller
+    /// to create grants, the caller may grant anything. A caller who is authorized only by another grant
+    /// can't exceed that grant.
     fn check_may_grant(&self, call: &ApiCall<'_>, key: &ResolvedKey, grant: &Grant) -> Result<(), Exception> {
         let state = self.records.read();
         let decision = self.evaluate_policy(call, &state, key, call.operation, &RequestContext::default());
@@ -151,6 +154,7 @@ impl Kms {
         })
     }
 
+    /// Returns a grant token: the key and the grant ID, encrypted and authenticated, in Base64.
     fn seal_grant_token(&self, key: &KeyPlace, grant_id: &str) -> Result<String, Exception> {
         let content = serde_json::to_vec(&(key, grant_id))
             .map_err(|error| errors::internal(format!("A grant token can't be encoded: {error}.")))?;
@@ -220,7 +224,8 @@ impl Kms {
         let state = self.records.read();
         let list_id = format!("retirable {region} {principal}");
         input.paging.respond(&list_id, "Grants", DEFAULT_PAGE_SIZE, |after| {
-            // The list spans all keys in the region, also those of other accounts, and is sorted by grant ID.
+            // The list spans all keys in the region, including those of other accounts. Paging needs it
+            // sorted by grant ID, so the grants are collected into a map first.
             let grants_by_id: BTreeMap<_, _> = state
                 .grants
                 .values()
@@ -237,7 +242,7 @@ impl Kms {
         call: &ApiCall<'_>,
         input: DeleteGrantInput,
     ) -> Result<Value, Exception> {
-        // The model requires both members for `RevokeGrant`.
+        // The API's model requires both members for `RevokeGrant`, so the defaults are never used.
         let key_id = input.key_id.unwrap_or_default();
         let grant_id = input.grant_id.unwrap_or_default();
 
@@ -260,11 +265,18 @@ impl Kms {
         };
         call.add_event_data("grantId", grant_id.as_str());
 
-        self.check_may_retire(call, &place, &grant_id)?;
+        self.authorize_retirement(call, &place, &grant_id)?;
         self.delete_grant(&place, &grant_id, input.dry_run)
     }
 
-    fn check_may_retire(&self, call: &ApiCall<'_>, key: &KeyPlace, grant_id: &str) -> Result<(), Exception> {
+    /// Checks that a grant exists and that the caller may retire it. Also adds the key to the call's
+    /// CloudTrail event.
+    fn authorize_retirement(
+        &self,
+        call: &ApiCall<'_>,
+        key: &KeyPlace,
+        grant_id: &str,
+    ) -> Result<(), Exception> {
         let state = self.records.read();
         if !state.keys.contains_key(key) {
             return Err(missing_key(call.caller, "RetireGrant", key));
@@ -292,18 +304,19 @@ impl Kms {
     }
 }
 
-/// Returns whether a grant's grantee or retiring principal is set, and is the principal `name`.
+/// Returns whether `principal`, a grant's optional grantee or retiring principal, is the same as `name`.
 fn is_principal(principal: Option<&str>, name: &str, region: &Region) -> bool {
     principal.is_some_and(|principal| is_same_principal(principal, name, region))
 }
 
-/// Returns whether `new` has a name, and differs from `existing` only in its ID and creation time. The name
-/// is what makes `CreateGrant` idempotent.
+/// Returns whether `new` differs from `existing` only in its ID and creation time. A grant without a name is
+/// never a retry, because `CreateGrant` is idempotent only for named grants.
 fn is_retry_of(new: &Grant, existing: &Grant) -> bool {
     new.name.is_some() && Grant { id: new.id.clone(), created: new.created, ..existing.clone() } == *new
 }
 
-/// Returns the list entries for the grants whose IDs follow `after`. `grants` must be sorted by ID.
+/// Returns the grant ID and the list entry of each grant whose ID sorts after `after`. `grants` must be
+/// sorted by ID.
 fn page_items<'a, I: Iterator<Item = &'a Grant>>(
     grants: I,
     after: Option<&str>,

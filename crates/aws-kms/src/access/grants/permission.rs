@@ -17,7 +17,8 @@ impl Grant {
     /// Returns whether `caller` may retire the grant.
     ///
     /// The key's policy doesn't apply to `RetireGrant` (AWS KMS Developer Guide, "Retiring and revoking
-    /// grants"). The IAM policies of the issuer's and the key's accounts are assumed to allow it.
+    /// grants"). Any caller in the issuer's account or in the key's account is accepted, on the assumption
+    /// that the account's IAM policies allow the call.
     pub(super) fn can_be_retired_by(&self, caller: &Caller) -> bool {
         includes_caller(self.retiring.as_deref(), caller)
             || self.allows(caller, "RetireGrant", None)
@@ -30,11 +31,12 @@ impl GrantConstraints {
     /// Returns whether a request for one of the grant's operations satisfies the constraints.
     fn allow(&self, action: &str, context: Option<&EncryptionContext>) -> bool {
         match action {
+            // Constraints don't restrict the retirement of the grant.
             "RetireGrant" => true,
-            // Only an AWS service that acts for a resource can satisfy `SourceArn`, and no service calls this
-            // KMS.
+            // Only an AWS service that acts for a resource can satisfy `SourceArn`. No service calls this
+            // KMS, so this constraint always fails.
             _ if self.source_arn.is_some() => false,
-            // `CreateGrant` and `DescribeKey` have no encryption context that a constraint could test.
+            // `CreateGrant` and `DescribeKey` have no encryption context, so constraints on it don't apply.
             "CreateGrant" | "DescribeKey" => true,
             _ => self.allow_context(context.unwrap_or(&EncryptionContext::new())),
         }
@@ -61,10 +63,12 @@ fn contains_all(context: &EncryptionContext, pairs: &EncryptionContext) -> bool 
     pairs.iter().all(|(key, value)| context.get(key) == Some(value))
 }
 
-/// Returns whether a grant's grantee or retiring principal is set, and covers the caller.
+/// Returns whether `principal`, a grant's optional grantee or retiring principal, covers the caller.
 fn includes_caller(principal: Option<&str>, caller: &Caller) -> bool {
     let principal = principal.and_then(|name| Principal::read(name, &caller.region));
-    principal.is_some_and(|principal| principal.includes(caller, true))
+    // A grant is matched like a policy statement with the effect `Allow`.
+    let is_allow_statement = true;
+    principal.is_some_and(|principal| principal.includes(caller, is_allow_statement))
 }
 
 /// Returns whether two names denote the same principal. An account ID and the ARN of that account's root are

@@ -6,7 +6,7 @@ use strongroom_aws::{AccountId, Caller, Exception, Region, quoted};
 use super::CreateGrantInput;
 use crate::errors;
 use crate::keys::specs::{KeySpec, KeyUsage};
-use crate::records::{Grant, GrantConstraints, KeyCore};
+use crate::records::{Grant, GrantConstraints, SharedProperties};
 
 /// The operations that a grant can allow.
 pub(crate) const GRANT_OPERATIONS: &[&str] = &[
@@ -40,11 +40,11 @@ const MAX_CONSTRAINT_VALUE_LEN: usize = 384;
 pub(super) fn check_request(
     input: &CreateGrantInput,
     region: &Region,
-    core: &KeyCore,
+    properties: &SharedProperties,
 ) -> Result<(), Exception> {
     check_principals(input, region)?;
-    check_constraints(&input.constraints, core)?;
-    check_operations(&input.operations, core)
+    check_constraints(&input.constraints, properties)?;
+    check_operations(&input.operations, properties)
 }
 
 fn check_principals(input: &CreateGrantInput, region: &Region) -> Result<(), Exception> {
@@ -68,6 +68,7 @@ fn check_principals(input: &CreateGrantInput, region: &Region) -> Result<(), Exc
     }
 
     for name in [&input.grantee_principal, &input.retiring_principal].into_iter().flatten() {
+        // A service has no account. For any other principal, `principal_account` validates the name.
         if !is_service_name(name) {
             principal_account(name, region)?;
         }
@@ -93,7 +94,7 @@ pub(super) fn principal_account(name: &str, region: &Region) -> Result<AccountId
     })
 }
 
-fn check_constraints(constraints: &GrantConstraints, core: &KeyCore) -> Result<(), Exception> {
+fn check_constraints(constraints: &GrantConstraints, properties: &SharedProperties) -> Result<(), Exception> {
     let pairs = match (&constraints.encryption_context_equals, &constraints.encryption_context_subset) {
         (None, None) => return Ok(()),
         (Some(pairs), None) | (None, Some(pairs)) => pairs,
@@ -104,7 +105,7 @@ fn check_constraints(constraints: &GrantConstraints, core: &KeyCore) -> Result<(
         }
     };
 
-    if core.spec != KeySpec::SymmetricDefault {
+    if properties.spec != KeySpec::SymmetricDefault {
         return Err(errors::validation(
             "Constraints on the encryption context are for symmetric encryption keys only.",
         ));
@@ -121,42 +122,43 @@ fn check_constraints(constraints: &GrantConstraints, core: &KeyCore) -> Result<(
     Ok(())
 }
 
-fn check_operations(operations: &[String], core: &KeyCore) -> Result<(), Exception> {
+fn check_operations(operations: &[String], properties: &SharedProperties) -> Result<(), Exception> {
     if operations.iter().all(|operation| operation == "CreateGrant") {
         return Err(errors::validation(
             "Grants must not contain only the CreateGrant operation. Add what its grants may allow.",
         ));
     }
 
-    if let Some(operation) = operations.iter().find(|operation| !key_supports(core, operation)) {
+    if let Some(operation) = operations.iter().find(|operation| !key_supports(properties, operation)) {
         let message = format!(
             "Keys with key spec {} and key usage {} don't support the operation {operation}.",
-            core.spec, core.usage
+            properties.spec, properties.usage
         );
+        // This exception is deliberately `ValidationError`, not the usual `ValidationException`.
         return Err(Exception::new(400, "ValidationError", message));
     }
     Ok(())
 }
 
 /// Returns whether a key supports `operation`, which must be one of [`GRANT_OPERATIONS`].
-fn key_supports(core: &KeyCore, operation: &str) -> bool {
+fn key_supports(properties: &SharedProperties, operation: &str) -> bool {
     match operation {
         "CreateGrant" | "DescribeKey" | "RetireGrant" => true,
-        "GetPublicKey" => core.spec.is_asymmetric(),
+        "GetPublicKey" => properties.spec.is_asymmetric(),
         "GenerateDataKey"
         | "GenerateDataKeyPair"
         | "GenerateDataKeyPairWithoutPlaintext"
-        | "GenerateDataKeyWithoutPlaintext" => core.spec == KeySpec::SymmetricDefault,
-        "Sign" | "Verify" => core.usage == KeyUsage::SignVerify,
-        "GenerateMac" | "VerifyMac" => core.usage == KeyUsage::GenerateVerifyMac,
-        "DeriveSharedSecret" => core.usage == KeyUsage::KeyAgreement,
-        "Encapsulate" | "Decapsulate" => core.usage == KeyUsage::EncapsulateDecapsulate,
-        _ => core.usage == KeyUsage::EncryptDecrypt,
+        | "GenerateDataKeyWithoutPlaintext" => properties.spec == KeySpec::SymmetricDefault,
+        "Sign" | "Verify" => properties.usage == KeyUsage::SignVerify,
+        "GenerateMac" | "VerifyMac" => properties.usage == KeyUsage::GenerateVerifyMac,
+        "DeriveSharedSecret" => properties.usage == KeyUsage::KeyAgreement,
+        "Encapsulate" | "Decapsulate" => properties.usage == KeyUsage::EncapsulateDecapsulate,
+        _ => properties.usage == KeyUsage::EncryptDecrypt,
     }
 }
 
-/// Checks that the key has a parent grant for `new`: a grant that allows the caller `CreateGrant`, and that
-/// itself allows everything that `new` allows.
+/// Checks that one of the `existing` grants is a parent of `new`. A parent allows the caller to create
+/// grants, and also allows everything that `new` allows.
 pub(super) fn check_delegation<'a>(
     caller: &Caller,
     mut existing: impl Iterator<Item = &'a Grant>,

@@ -26,7 +26,8 @@ fn forms_of_one_seed_give_the_same_key() {
             "Aliases": [{"AliasName": "alias/orders", "TargetKeyId": "0001"}]}"#;
     let windows = format!("\u{feff}---\n{FILE}").replace('\n', " \r\n");
     let material =
-        [PlainMaterial::secret(KeySpec::SymmetricDefault, parse_hex(MATERIAL).unwrap().into()).unwrap()];
+        [PlainMaterial::from_secret_key(KeySpec::SymmetricDefault, parse_hex(MATERIAL).unwrap().into())
+            .unwrap()];
 
     for text in [FILE, json, &windows, &FILE.replace("KeyId", "KeyID")] {
         let seed = parse(text).unwrap();
@@ -50,7 +51,8 @@ fn files_that_local_kms_loads_give_the_same_key_and_a_warning() {
     let metadata = |member: &str| format!("0001\n          {member}");
     let alias = |members: &str| format!("*id\n  - {{{members}}}");
     let material =
-        [PlainMaterial::secret(KeySpec::SymmetricDefault, parse_hex(MATERIAL).unwrap().into()).unwrap()];
+        [PlainMaterial::from_secret_key(KeySpec::SymmetricDefault, parse_hex(MATERIAL).unwrap().into())
+            .unwrap()];
 
     for (right, other, expected) in [
         ("0001", metadata("KeyState: Enabled"), "line 6: KeyState is ignored"),

@@ -18,22 +18,31 @@ use super::specs::{KeyOrigin, KeySpec};
 use crate::access::ResolvedKey;
 use crate::call::ApiCall;
 use crate::clusters::own_cluster_exception;
-use crate::records::{KeyCore, WrappingKey};
+use crate::records::{SharedProperties, WrappingKey};
 use crate::state::{Entry, State};
 use crate::values::{Bytes, base64, epoch_seconds, random_hex};
 use crate::{Kms, errors};
-use rules::{check_version_members, check_wrapping, expiration, has_material, with_import};
+use rules::{check_version_members, expiration, has_material, parse_wrapping_spec, with_import};
 use unwrapping::{generate_wrapping_key, unwrap_material, wrapping_key_name};
 
-/// How long an import token is valid, in seconds.
-const TOKEN_LIFETIME: i64 = DAY;
-/// The maximum number of valid import tokens for one key, which bounds the wrapping key pairs in the cluster.
-/// A further token invalidates the oldest.
+const TOKEN_LIFETIME_SECONDS: i64 = DAY;
+/// The maximum number of valid import tokens for one key, which limits the number of wrapping key pairs in
+/// the cluster. Issuing one more token invalidates the oldest.
 const MAX_TOKENS: usize = 100;
-/// The associated data with which import tokens are sealed, so that no other sealed value passes as one.
+/// The associated data for encrypting import tokens, so that no other encrypted value is accepted as one.
 const TOKEN_AAD: &[u8] = b"import token";
 /// The number of hexadecimal digits in the ID of a wrapping key.
 const WRAPPING_KEY_ID_LEN: usize = 32;
+
+/// The reason why imported key material is deleted.
+#[derive(Clone, Copy)]
+pub(crate) enum DeletionCause {
+    /// A caller has requested the deletion.
+    Requested,
+    /// The material was found to be expired at this time. It's kept if it has been imported again in the
+    /// meantime.
+    ExpiredAt(Timestamp),
+}
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -70,36 +79,37 @@ impl Kms {
         input: ImportParametersInput,
     ) -> Result<Value, Exception> {
         let key = self.find_importable(call, &input.key_id, StateRule::ImportParameters)?;
-        let spec = check_wrapping(key.core.spec, &input.wrapping_algorithm, &input.wrapping_key_spec)?;
+        let spec =
+            parse_wrapping_spec(key.properties.spec, &input.wrapping_algorithm, &input.wrapping_key_spec)?;
 
-        let wrapping = WrappingKey {
+        let wrapping_key = WrappingKey {
             id: random_hex(WRAPPING_KEY_ID_LEN),
             key: key.place().clone(),
             algorithm: input.wrapping_algorithm,
-            valid_to: call.now.plus_seconds(TOKEN_LIFETIME),
+            valid_to: call.now.plus_seconds(TOKEN_LIFETIME_SECONDS),
         };
         let hsm = self.own_hsm()?;
-        let public_key = generate_wrapping_key(&hsm, &wrapping, spec).map_err(own_cluster_exception)?;
+        let public_key = generate_wrapping_key(&hsm, &wrapping_key, spec).map_err(own_cluster_exception)?;
 
         let evicted = self.change(|state| {
-            let evicted = wrapping_keys_to_evict(state, &wrapping);
+            let evicted = wrapping_keys_to_evict(state, &wrapping_key);
             let mut entries: Vec<_> =
                 evicted.iter().map(|old| Entry::DeleteWrappingKey(old.id.clone())).collect();
-            entries.push(Entry::WrappingKey(wrapping.clone()));
+            entries.push(Entry::WrappingKey(wrapping_key.clone()));
             Ok((entries, evicted))
         })?;
         self.destroy_wrapping_keys(&evicted);
 
         Ok(json!({
             "KeyId": key.arn(),
-            "ImportToken": base64(&self.sealer.seal(TOKEN_AAD, wrapping.id.as_bytes())),
+            "ImportToken": base64(&self.sealer.seal(TOKEN_AAD, wrapping_key.id.as_bytes())),
             "PublicKey": base64(&public_key),
-            "ParametersValidTo": epoch_seconds(wrapping.valid_to),
+            "ParametersValidTo": epoch_seconds(wrapping_key.valid_to),
         }))
     }
 
-    /// Deletes wrapping key pairs from the cluster, after their records have been deleted. A pair that can't
-    /// be deleted is harmless, because no import token leads to it any more.
+    /// Deletes wrapping key pairs from the cluster, after their records have been deleted. Failures aren't
+    /// returned: a leftover pair is harmless, because an import token can't be used without the record.
     pub(crate) fn destroy_wrapping_keys(&self, keys: &[WrappingKey]) {
         for key in keys {
             match self.own_hsm() {
@@ -117,24 +127,25 @@ impl Kms {
         input: ImportInput,
     ) -> Result<Value, Exception> {
         let key = self.find_importable(call, &input.key_id, StateRule::Import)?;
-        check_version_members(key.core.spec, &input)?;
+        check_version_members(key.properties.spec, &input)?;
         let valid_to = expiration(&input, call.now)?;
-        let wrapping = self.open_import_token(&input.import_token.0, &key, call.now)?;
+        let wrapping_key = self.open_import_token(&input.import_token.0, &key, call.now)?;
 
         let hsm = self.own_hsm()?;
         let _import_guard = self.import_lock.lock();
-        let material_id = unwrap_material(&hsm, &wrapping, &key.core, &input.encrypted_key_material.0)
-            .map_err(|error| unwrap_exception(error, &wrapping, key.core.spec))?;
+        let material_id =
+            unwrap_material(&hsm, &wrapping_key, &key.properties, &input.encrypted_key_material.0)
+                .map_err(|error| unwrap_exception(error, &wrapping_key, key.properties.spec))?;
 
         let committed = self.change(|state| {
-            let core = state.clone_core(&key.core.id)?;
-            let core = with_import(core, &key.arn(), &material_id, valid_to, &input, call.now)?;
-            Ok((vec![Entry::Core(core)], ()))
+            let properties = state.clone_properties(&key.properties.id)?;
+            let properties = with_import(properties, &key.arn(), &material_id, valid_to, &input, call.now)?;
+            Ok((vec![Entry::Properties(properties)], ()))
         });
         if let Err(error) = committed {
             // Remove the rejected material from the cluster, unless an earlier import has the same material.
-            if !self.is_material_in_use(&key.core.id, &material_id) {
-                let _ = hsm.delete(&name_in_own_cluster(&key.core, material_id));
+            if !self.is_material_in_use(&key.properties.id, &material_id) {
+                let _ = hsm.delete(&name_in_own_cluster(&key.properties, material_id));
             }
             return Err(error);
         }
@@ -144,7 +155,10 @@ impl Kms {
 
     fn is_material_in_use(&self, key_id: &str, material_id: &str) -> bool {
         let state = self.records.read();
-        state.cores.get(key_id).is_some_and(|core| has_material(core, material_id, self.clock.confirmed()))
+        state
+            .properties_by_id
+            .get(key_id)
+            .is_some_and(|properties| has_material(properties, material_id, self.clock.confirmed()))
     }
 
     pub(crate) fn delete_imported_key_material(
@@ -154,33 +168,38 @@ impl Kms {
     ) -> Result<Value, Exception> {
         let key = self.find_importable(call, &input.key_id, StateRule::ImportDeletion)?;
 
-        let material_id =
-            input.key_material_id.or_else(|| key.core.current_material().map(|material| material.id.clone()));
+        let material_id = input
+            .key_material_id
+            .or_else(|| key.properties.current_material().map(|material| material.id.clone()));
+        // A key that has never had material has nothing to delete.
         let Some(material_id) = material_id else { return Ok(json!({"KeyId": key.arn()})) };
 
-        self.delete_imported_material(&key.core, &material_id, None)?;
+        self.delete_imported_material(&key.properties, &material_id, DeletionCause::Requested)?;
         Ok(json!({"KeyId": key.arn(), "KeyMaterialId": material_id}))
     }
 
-    /// Deletes imported key material from the cluster. Returns `false`, and deletes nothing, if the material
-    /// is still valid at `unless_valid_at`.
+    /// Deletes imported key material from the cluster, and returns whether it did. Material is kept only if
+    /// `cause` is an expiry that no longer applies.
     ///
-    /// The key keeps the record of material that has been current, because only the same material may be
-    /// imported in its place.
+    /// If the material has ever been current, the key keeps its record, because only the same material may be
+    /// imported again.
     pub(crate) fn delete_imported_material(
         &self,
-        core: &KeyCore,
+        properties: &SharedProperties,
         material_id: &str,
-        unless_valid_at: Option<Timestamp>,
+        cause: DeletionCause,
     ) -> Result<bool, Exception> {
         let _import_guard = self.import_lock.lock();
 
         let is_deleted = self.change(|state| {
-            let mut core = state.clone_core(&core.id)?;
-            let Some(material) = core.materials.iter_mut().find(|material| material.id == material_id) else {
+            let mut properties = state.clone_properties(&properties.id)?;
+            let Some(material) = properties.materials.iter_mut().find(|material| material.id == material_id)
+            else {
                 return Err(errors::not_found(format!("The key has no key material {material_id}.")));
             };
-            if unless_valid_at.is_some_and(|time| material.is_present(time)) {
+            if let DeletionCause::ExpiredAt(time) = cause
+                && material.is_present(time)
+            {
                 return Ok((Vec::new(), false));
             }
 
@@ -190,13 +209,13 @@ impl Kms {
                 import.is_there = false;
             } else {
                 // Pending material has never encrypted anything, so the key needs no record of it.
-                core.materials.retain(|material| material.id != material_id);
+                properties.materials.retain(|material| material.id != material_id);
             }
-            Ok((vec![Entry::Core(core)], true))
+            Ok((vec![Entry::Properties(properties)], true))
         })?;
 
         if is_deleted {
-            let name = name_in_own_cluster(core, material_id.to_owned());
+            let name = name_in_own_cluster(properties, material_id.to_owned());
             self.own_hsm()?.delete(&name).map_err(own_cluster_exception)?;
         }
         Ok(is_deleted)
@@ -225,8 +244,8 @@ impl Kms {
 
         let state = self.records.read();
         match state.wrapping_keys.get(&*String::from_utf8_lossy(&wrapping_id)) {
-            Some(wrapping) if wrapping.key != *key.place() => Err(invalid_token()),
-            Some(wrapping) if now < wrapping.valid_to => Ok(wrapping.clone()),
+            Some(wrapping_key) if wrapping_key.key != *key.place() => Err(invalid_token()),
+            Some(wrapping_key) if now < wrapping_key.valid_to => Ok(wrapping_key.clone()),
             _ => Err(errors::expired_import_token(
                 "The import token has expired, or too many newer ones have replaced it: call \
                  GetParametersForImport again.",
@@ -235,7 +254,8 @@ impl Kms {
     }
 }
 
-/// Returns the oldest wrapping keys of the same KMS key that must go so that `new` fits into [`MAX_TOKENS`].
+/// Returns the oldest wrapping keys of the same KMS key, as many as must be deleted to add `new` without
+/// exceeding [`MAX_TOKENS`].
 fn wrapping_keys_to_evict(state: &State, new: &WrappingKey) -> Vec<WrappingKey> {
     let mut existing: Vec<_> = state.wrapping_keys.values().filter(|old| old.key == new.key).collect();
     existing.sort_by_key(|old| old.valid_to);
@@ -245,7 +265,7 @@ fn wrapping_keys_to_evict(state: &State, new: &WrappingKey) -> Vec<WrappingKey> 
 }
 
 /// Converts the cluster's error from unwrapping key material to an API exception.
-fn unwrap_exception(error: Error, wrapping: &WrappingKey, spec: KeySpec) -> Exception {
+fn unwrap_exception(error: Error, wrapping_key: &WrappingKey, spec: KeySpec) -> Exception {
     match error.code {
         ReturnCode::WRAPPED_KEY_INVALID
         | ReturnCode::WRAPPED_KEY_LEN_RANGE
@@ -253,7 +273,7 @@ fn unwrap_exception(error: Error, wrapping: &WrappingKey, spec: KeySpec) -> Exce
         | ReturnCode::ENCRYPTED_DATA_LEN_RANGE => errors::invalid_ciphertext(format!(
             "EncryptedKeyMaterial can't be decrypted: encrypt it by {} with the PublicKey of the same \
              GetParametersForImport.",
-            wrapping.algorithm
+            wrapping_key.algorithm
         )),
         ReturnCode::KEY_SIZE_RANGE
         | ReturnCode::ATTRIBUTE_VALUE_INVALID

@@ -7,11 +7,11 @@ use strongroom_aws::{DAY, Exception, Timestamp};
 use super::ImportInput;
 use crate::errors;
 use crate::keys::specs::{Family, KeySpec};
-use crate::records::{Import, KeyCore, Material};
+use crate::records::{Import, Material, SharedProperties};
 use crate::values::from_epoch_seconds;
 
-/// The maximum time between an import and the expiry of its key material, in seconds.
-const MAX_VALIDITY: i64 = 365 * DAY;
+/// The maximum time between an import and the expiry of its key material.
+const MAX_VALIDITY_SECONDS: i64 = 365 * DAY;
 
 impl ImportInput {
     fn is_new_material(&self) -> bool {
@@ -19,14 +19,14 @@ impl ImportInput {
     }
 }
 
-/// Checks that a wrapping algorithm and a wrapping key spec can carry material of `key_spec`. Returns the
-/// parsed wrapping key spec.
-pub(super) fn check_wrapping(
+/// Parses `wrapping_spec`, and checks that a wrapping key with this spec can wrap material of `key_spec` with
+/// `algorithm`.
+pub(super) fn parse_wrapping_spec(
     key_spec: KeySpec,
     algorithm: &str,
     wrapping_spec: &str,
 ) -> Result<KeySpec, Exception> {
-    // SM2 is the only wrapping key spec in the model that isn't a `KeySpec`.
+    // The API's model has already rejected unknown specs, so parsing can fail only for SM2.
     let wrapping_spec = match wrapping_spec.parse::<KeySpec>() {
         Ok(spec) if algorithm != "SM2PKE" => spec,
         _ => {
@@ -56,7 +56,8 @@ pub(super) fn check_wrapping(
     Err(errors::unsupported(violation))
 }
 
-/// Checks the request's members about versions of key material. Only symmetric encryption keys have versions.
+/// Checks the request members that refer to versions of key material. They are allowed only for symmetric
+/// encryption keys, because other keys have a single version.
 pub(super) fn check_version_members(key_spec: KeySpec, input: &ImportInput) -> Result<(), Exception> {
     let members = [
         ("ImportType", &input.import_type),
@@ -95,23 +96,23 @@ pub(super) fn expiration(input: &ImportInput, now: Timestamp) -> Result<Option<T
             "A validTo date must be set if the ExpirationModel is KEY_MATERIAL_EXPIRES",
         ));
     };
-    if valid_to <= now || valid_to > now.plus_seconds(MAX_VALIDITY) {
+    if valid_to <= now || valid_to > now.plus_seconds(MAX_VALIDITY_SECONDS) {
         return Err(errors::validation("ValidTo must be in the future, and at most 365 days from now."));
     }
     Ok(Some(valid_to))
 }
 
-/// Returns `core` after an import of the material `material_id`, which is either new to the key or a reimport
-/// of material that the key had before.
+/// Validates an import of the material `material_id`, and returns `properties` with the import recorded. The
+/// material is either new to the key, or a reimport of material that the key had before.
 pub(super) fn with_import(
-    mut core: KeyCore,
+    mut properties: SharedProperties,
     arn: &str,
     material_id: &str,
     valid_to: Option<Timestamp>,
     input: &ImportInput,
     now: Timestamp,
-) -> Result<KeyCore, Exception> {
-    let existing = core.materials.iter_mut().find(|material| material.id == material_id);
+) -> Result<SharedProperties, Exception> {
+    let existing = properties.materials.iter_mut().find(|material| material.id == material_id);
     if let Some(expected_id) = &input.key_material_id
         && (expected_id != material_id || existing.is_none())
     {
@@ -122,19 +123,19 @@ pub(super) fn with_import(
 
     if let Some(existing) = existing {
         reimport(existing, valid_to, input)?;
-        return Ok(core);
+        return Ok(properties);
     }
 
-    check_new_material(&core, arn, material_id, input)?;
+    check_new_material(&properties, arn, material_id, input)?;
     let description = input.key_material_description.clone().unwrap_or_default();
-    core.materials.push(Material {
+    properties.materials.push(Material {
         id: material_id.to_owned(),
-        // A key's first material is current at once. Later material is pending until a rotation.
-        since: if core.materials.is_empty() { Some(now) } else { None },
+        // A key's first material becomes current immediately. Later material is pending until a rotation.
+        since: if properties.materials.is_empty() { Some(now) } else { None },
         rotated_by: None,
         import: Some(Import { is_there: true, valid_to, description }),
     });
-    Ok(core)
+    Ok(properties)
 }
 
 /// Marks existing material as present again, with a new expiry. The material keeps its description, unless
@@ -158,18 +159,19 @@ fn reimport(
 
 /// Checks that a key can accept material that it has never had.
 fn check_new_material(
-    core: &KeyCore,
+    properties: &SharedProperties,
     arn: &str,
     material_id: &str,
     input: &ImportInput,
 ) -> Result<(), Exception> {
+    // Without `NEW_KEY_MATERIAL`, unknown material is accepted only as a key's first import.
     if !input.is_new_material() {
-        if core.materials.is_empty() && input.import_type.is_some() {
+        if properties.materials.is_empty() && input.import_type.is_some() {
             return Err(errors::incorrect_key_material(
                 "The key never had key material: leave out ImportType EXISTING_KEY_MATERIAL.",
             ));
         }
-        if let Some(current) = core.current_material() {
+        if let Some(current) = properties.current_material() {
             return Err(errors::incorrect_key_material(format!(
                 "Imported key material does not have the expected identifier ({}). The key had other key \
                  material, and only the same can be imported again.",
@@ -178,7 +180,7 @@ fn check_new_material(
         }
     }
 
-    if let Some(pending) = core.pending_material() {
+    if let Some(pending) = properties.pending_material() {
         return Err(errors::invalid_state(format!(
             "New key material (id: {material_id}) cannot be imported into KMS key {arn}, because another key \
              material (id: {}) is pending rotation. Call RotateKeyOnDemand first.",
@@ -189,8 +191,8 @@ fn check_new_material(
 }
 
 /// Returns whether a key has the material `material_id`, and that material is neither deleted nor expired.
-pub(super) fn has_material(core: &KeyCore, material_id: &str, now: Timestamp) -> bool {
-    core.materials.iter().any(|material| material.id == material_id && material.is_present(now))
+pub(super) fn has_material(properties: &SharedProperties, material_id: &str, now: Timestamp) -> bool {
+    properties.materials.iter().any(|material| material.id == material_id && material.is_present(now))
 }
 
 #[cfg(test)]
@@ -211,14 +213,14 @@ mod tests {
     }
 
     /// Imports key material with these ids and members, one after the other.
-    fn key_after(imports: &[(&str, Value)]) -> Result<KeyCore, Exception> {
-        let core = KeyCore {
+    fn key_after(imports: &[(&str, Value)]) -> Result<SharedProperties, Exception> {
+        let properties = SharedProperties {
             origin: KeyOrigin::External,
-            ..crate::testing::core(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt)
+            ..crate::testing::properties(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt)
         };
-        imports
-            .iter()
-            .try_fold(core, |core, (id, members)| with_import(core, "arn", id, None, &input(members), NOW))
+        imports.iter().try_fold(properties, |properties, (id, members)| {
+            with_import(properties, "arn", id, None, &input(members), NOW)
+        })
     }
 
     #[test]
@@ -243,7 +245,7 @@ mod tests {
             (S::P256, "SM2", &[]),
         ] {
             for algorithm in all {
-                let outcome = check_wrapping(key, algorithm, wrapping);
+                let outcome = parse_wrapping_spec(key, algorithm, wrapping);
                 assert_eq!(outcome.is_ok(), accepted.contains(&algorithm), "{key} {algorithm} {wrapping}");
                 if let Err(error) = outcome {
                     assert_eq!(error.name, "UnsupportedOperationException");
@@ -310,7 +312,8 @@ mod tests {
         ] {
             let imports: Vec<_> = imports.into_iter().map(|(id, members)| (id, members.clone())).collect();
             let found = key_after(&imports);
-            let found = found.as_ref().map(|core| core.materials.len()).map_err(|error| error.name);
+            let found =
+                found.as_ref().map(|properties| properties.materials.len()).map_err(|error| error.name);
             assert_eq!(found, outcome, "{imports:?}");
         }
         let rotated = key_after(&[("a", none), ("b", new)]).unwrap();
@@ -320,10 +323,10 @@ mod tests {
 
     #[test]
     fn a_refused_import_leaves_nothing_of_deleted_key_material() {
-        let mut core = key_after(&[("a", json!({}))]).unwrap();
-        assert!(has_material(&core, "a", NOW));
-        assert!(!has_material(&core, "b", NOW));
-        core.materials[0].import.as_mut().unwrap().is_there = false;
-        assert!(!has_material(&core, "a", NOW));
+        let mut properties = key_after(&[("a", json!({}))]).unwrap();
+        assert!(has_material(&properties, "a", NOW));
+        assert!(!has_material(&properties, "b", NOW));
+        properties.materials[0].import.as_mut().unwrap().is_there = false;
+        assert!(!has_material(&properties, "a", NOW));
     }
 }

@@ -12,17 +12,17 @@ use strongroom_wire::{Operation, Request};
 
 use crate::keys::material::{name_in_own_cluster, random_material_id};
 use crate::keys::specs::{Family, KeySpec, oaep_hash, oaep_mechanism};
-use crate::records::{KeyCore, WrappingKey};
+use crate::records::{SharedProperties, WrappingKey};
 
 /// Returns the name of a wrapping key's private half in KMS's own cluster.
-pub(super) fn wrapping_key_name(wrapping: &WrappingKey) -> KeyName {
-    let label = format!("import/{}", wrapping.key.id);
-    KeyName { class: ObjectClass::PrivateKey, label, id: wrapping.id.clone() }
+pub(super) fn wrapping_key_name(wrapping_key: &WrappingKey) -> KeyName {
+    let label = format!("import/{}", wrapping_key.key.id);
+    KeyName { class: ObjectClass::PrivateKey, label, id: wrapping_key.id.clone() }
 }
 
 /// Generates the wrapping key pair for an import. Returns the public key, as SubjectPublicKeyInfo in DER.
-pub(super) fn generate_wrapping_key(hsm: &Hsm, wrapping: &WrappingKey, spec: KeySpec) -> HsmResult<Blob> {
-    let name = wrapping_key_name(wrapping);
+pub(super) fn generate_wrapping_key(hsm: &Hsm, wrapping_key: &WrappingKey, spec: KeySpec) -> HsmResult<Blob> {
+    let name = wrapping_key_name(wrapping_key);
     let (mechanism, attributes) = spec.generation_parameters();
     let private = name.template(ObjectClass::PrivateKey, &[A::UNWRAP, A::DECRYPT]);
     let mut public = name.template(ObjectClass::PublicKey, &[A::WRAP]);
@@ -38,14 +38,14 @@ pub(super) fn generate_wrapping_key(hsm: &Hsm, wrapping: &WrappingKey, spec: Key
 /// Unwraps key material inside the cluster, and stores it there. Returns its [`material_id`].
 pub(super) fn unwrap_material(
     hsm: &Hsm,
-    wrapping: &WrappingKey,
-    core: &KeyCore,
+    wrapping_key: &WrappingKey,
+    properties: &SharedProperties,
     wrapped: &Blob,
 ) -> HsmResult<String> {
-    let mechanism = unwrap_mechanism(&wrapping.algorithm);
+    let mechanism = unwrap_mechanism(&wrapping_key.algorithm);
 
-    store_material(hsm, core, |template| {
-        let response = hsm.with_key(&wrapping_key_name(wrapping), |unwrapping| Request::Unwrap {
+    store_material(hsm, properties, |template| {
+        let response = hsm.with_key(&wrapping_key_name(wrapping_key), |unwrapping| Request::Unwrap {
             mechanism: mechanism.clone(),
             unwrapping,
             wrapped: wrapped.clone(),
@@ -57,8 +57,8 @@ pub(super) fn unwrap_material(
 
 fn unwrap_mechanism(algorithm: &str) -> Mechanism {
     match algorithm {
-        // `GetParametersForImport` rejects this algorithm, but a token from an earlier version of Strongroom
-        // can have it, and stays valid for a day.
+        // `GetParametersForImport` rejects this algorithm. It's still handled here, because an earlier
+        // version of Strongroom may have issued an import token for it, and tokens are valid for a day.
         "RSAES_PKCS1_V1_5" => Mechanism::plain(MechanismType::RSA_PKCS),
         "RSA_AES_KEY_WRAP_SHA_1" | "RSA_AES_KEY_WRAP_SHA_256" => {
             let hash = oaep_hash(algorithm);
@@ -71,17 +71,17 @@ fn unwrap_mechanism(algorithm: &str) -> Mechanism {
 
 /// Returns the template for imported material of a key. Its `CKA_ID` is a random placeholder, because the
 /// final ID can be computed only after the material is in the cluster.
-pub(crate) fn material_template(core: &KeyCore) -> Attributes {
-    let spec = core.spec;
-    let name = name_in_own_cluster(core, random_material_id());
+pub(crate) fn material_template(properties: &SharedProperties) -> Attributes {
+    let spec = properties.spec;
+    let name = name_in_own_cluster(properties, random_material_id());
 
-    name.template(name.class, spec.usage_attributes(core.usage).secret)
+    name.template(name.class, spec.usage_attributes(properties.usage).secret)
         .with(A::KEY_TYPE, spec.key_type().to_ck())
         .with(A::PRIVATE, true)
         .with(A::SENSITIVE, true)
         .with(A::EXTRACTABLE, false)
-        // Only the private key is imported. `derive_public_key` needs this attribute to create the public
-        // key.
+        // An import supplies only the private half of a key pair. `derive_public_key` creates the public
+        // half, which requires this attribute.
         .with(A::DERIVE, spec.is_asymmetric())
 }
 
@@ -89,33 +89,33 @@ pub(crate) fn material_template(core: &KeyCore) -> Attributes {
 /// from the template that it receives. Storing the same material twice leaves one copy.
 pub(crate) fn store_material(
     hsm: &Hsm,
-    core: &KeyCore,
+    properties: &SharedProperties,
     create: impl FnOnce(Attributes) -> HsmResult<ObjectInfo>,
 ) -> HsmResult<String> {
-    let object = create(material_template(core))?;
+    let object = create(material_template(properties))?;
 
-    let result = adopt_object(hsm, core, &object);
+    let result = finalize_object(hsm, properties, &object);
     if result.is_err() {
         hsm.discard(object.handle);
     }
     result
 }
 
-/// Validates a newly created key object and gives it its final ID, or destroys the object if the cluster
-/// already has the same material. Returns the ID.
-fn adopt_object(hsm: &Hsm, core: &KeyCore, object: &ObjectInfo) -> HsmResult<String> {
+/// Validates a newly created key object, and replaces its placeholder ID with the final one. If the cluster
+/// already has the same material, destroys the new object instead. Returns the final ID.
+fn finalize_object(hsm: &Hsm, properties: &SharedProperties, object: &ObjectInfo) -> HsmResult<String> {
     let handle = object.handle;
-    check_spec(hsm, core.spec, object)?;
+    check_spec(hsm, properties.spec, object)?;
 
-    let id = material_id(hsm, core, handle)?;
-    let name = name_in_own_cluster(core, id.clone());
+    let id = material_id(hsm, properties, handle)?;
+    let name = name_in_own_cluster(properties, id.clone());
     if hsm.find(&name).is_ok() {
         hsm.send(Route::Of(handle), &Request::Destroy { handle })?;
         return Ok(id);
     }
 
-    if core.spec.is_asymmetric() {
-        derive_public_key(hsm, core, &name, handle)?;
+    if properties.spec.is_asymmetric() {
+        derive_public_key(hsm, properties, &name, handle)?;
     }
     let template = Attributes::new().with(A::ID, id.as_bytes());
     hsm.send(Route::Of(handle), &Request::SetAttributes { handle, template })?;
@@ -139,8 +139,14 @@ fn check_spec(hsm: &Hsm, spec: KeySpec, object: &ObjectInfo) -> HsmResult<()> {
 }
 
 /// Creates the public key object for an imported private key.
-fn derive_public_key(hsm: &Hsm, core: &KeyCore, name: &KeyName, private_key: Handle) -> HsmResult<()> {
-    let template = name.template(ObjectClass::PublicKey, core.spec.usage_attributes(core.usage).public);
+fn derive_public_key(
+    hsm: &Hsm,
+    properties: &SharedProperties,
+    name: &KeyName,
+    private_key: Handle,
+) -> HsmResult<()> {
+    let template =
+        name.template(ObjectClass::PublicKey, properties.spec.usage_attributes(properties.usage).public);
     let mechanism = Mechanism::plain(MechanismType::PUB_KEY_FROM_PRIV_KEY);
 
     hsm.send(Route::Of(private_key), &Request::Derive { mechanism, base: private_key, template })?;
@@ -152,9 +158,9 @@ fn derive_public_key(hsm: &Hsm, core: &KeyCore, name: &KeyName, private_key: Han
 ///
 /// The ID is a digest of the KMS key's ID and of a value that depends on the material: a ciphertext or a MAC
 /// that the cluster computes, or the public key.
-pub(crate) fn material_id(hsm: &Hsm, core: &KeyCore, key: Handle) -> HsmResult<String> {
-    let key_id = core.id.as_bytes();
-    let fingerprint = match core.spec.family() {
+pub(crate) fn material_id(hsm: &Hsm, properties: &SharedProperties, key: Handle) -> HsmResult<String> {
+    let key_id = properties.id.as_bytes();
+    let fingerprint = match properties.spec.family() {
         Family::Aes => {
             let mechanism = Mechanism::plain(MechanismType::AES_ECB);
             let operation = Operation { key, mechanism, data: Blob::from(&Sha256::digest(key_id)[..]) };

@@ -16,9 +16,14 @@ use crate::testing::empty_kms;
 fn kms() -> (Kms, String) {
     let kms = empty_kms();
     let now = Timestamp::from_millis(0);
-    let mut core = core(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt);
-    core.materials.push(Material { id: "1".to_owned(), since: Some(now), rotated_by: None, import: None });
-    let place = KeyPlace::for_caller(&caller(OWNER), &core.id);
+    let mut properties = properties(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt);
+    properties.materials.push(Material {
+        id: "1".to_owned(),
+        since: Some(now),
+        rotated_by: None,
+        import: None,
+    });
+    let place = KeyPlace::for_caller(&caller(OWNER), &properties.id);
     let record = |place: KeyPlace| {
         Entry::Key(Box::new(KeyRecord {
             policy: default_policy(&place),
@@ -32,7 +37,7 @@ fn kms() -> (Kms, String) {
         }))
     };
     let there = KeyPlace { region: "eu-west-1".parse().unwrap(), ..place.clone() };
-    let mut entries = Some(vec![Entry::Core(core), record(place.clone()), record(there)]);
+    let mut entries = Some(vec![Entry::Properties(properties), record(place.clone()), record(there)]);
     kms.change(|_| Ok((entries.take().unwrap_or_default(), ()))).unwrap();
     (kms, place.arn())
 }

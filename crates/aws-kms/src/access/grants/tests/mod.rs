@@ -12,7 +12,7 @@ use strongroom_aws::{Caller, Timestamp};
 
 use crate::keys::specs::{KeySpec, KeyUsage};
 use crate::records::{Grant, KeyPlace};
-use crate::testing::{OTHER, OWNER, core};
+use crate::testing::{OTHER, OWNER, properties};
 
 /// Returns a caller from a text such as `111111111111 user/ann`. Without a name, it has all rights of its
 /// account.
@@ -30,8 +30,10 @@ fn role(account: &str) -> String {
 /// Returns a grant for the owner's key with some members of a request.
 fn grant(request: &Value) -> Grant {
     let text = |name: &str| request[name].as_str().map(str::to_owned);
-    let place =
-        KeyPlace::for_caller(&caller(OWNER), &core(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt).id);
+    let place = KeyPlace::for_caller(
+        &caller(OWNER),
+        &properties(KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt).id,
+    );
     Grant {
         id: "0".repeat(64),
         key: place,

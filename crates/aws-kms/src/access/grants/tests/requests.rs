@@ -11,7 +11,7 @@ fn violation(request: &Value, spec: KeySpec, usage: KeyUsage) -> (&'static str, 
     let mut whole = json!({"KeyId": "x", "Operations": ["DescribeKey"]});
     whole.as_object_mut().unwrap().extend(request.as_object().unwrap().clone());
     let input: CreateGrantInput = serde_json::from_value(whole).unwrap();
-    check_request(&input, &caller(OWNER).region, &core(spec, usage))
+    check_request(&input, &caller(OWNER).region, &properties(spec, usage))
         .map_or_else(|error| (error.name, error.message), |()| ("", String::new()))
 }
 

@@ -1,4 +1,4 @@
-//! Finds the CA that a request names, and authorizes the caller.
+//! Finds the certificate authority (CA) that a request refers to, and authorizes the caller.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub(crate) struct ApiCall<'a> {
     pub(crate) caller: &'a Caller,
     /// The name of the operation, such as `IssueCertificate`.
     pub(crate) operation: &'a str,
-    /// The request, already validated against the model.
+    /// The request, already validated against the API's model.
     pub(crate) input: &'a Value,
     pub(crate) now: Timestamp,
 }
@@ -44,7 +44,8 @@ impl ResolvedAuthority {
         &self.authority.record
     }
 
-    /// Returns the CA as an issuer that signs under `chain`, which is its current or an earlier certificate.
+    /// Returns the CA as an issuer. `chain` has the CA certificate that identifies the issuer, which can be
+    /// the current one or one from before a renewal.
     pub(crate) fn issuer<'a>(&'a self, chain: Option<&'a Chain>) -> Issuer<'a> {
         let record = self.record();
         // The empty fallback is never used: a CA without a key has a status that allows no signing.
@@ -61,8 +62,8 @@ impl ResolvedAuthority {
 
         match decision {
             Decision::Allowed => true,
-            // `PutPolicy` rejects `Deny` statements, but a policy that an earlier version stored can have
-            // them.
+            // `PutPolicy` rejects `Deny` statements, but policies stored by earlier releases can contain
+            // them, so they are still honored.
             Decision::Denied => false,
             Decision::Undecided => self.record().account == call.caller.account,
         }
@@ -82,7 +83,7 @@ impl ResolvedAuthority {
         })
     }
 
-    /// Returns the values that the condition key `name`, in lower case, has for a request.
+    /// Returns the values of a condition key for a request. `name` must be in lower case.
     fn condition_values(&self, call: &ApiCall<'_>, action: &str, name: &str) -> Option<Vec<String>> {
         let record = self.record();
         if name == "acm-pca:templatearn" && action == "IssueCertificate" {
@@ -129,6 +130,7 @@ impl PrivateCa {
     /// permanent isn't returned.
     pub(crate) fn lookup(&self, state: &State, id: &str, now: Timestamp) -> Option<ResolvedAuthority> {
         let authority = state.authorities.get(id)?;
+        // The confirmed time ignores a sudden jump of the system clock, so a jump can't make a CA disappear.
         if authority.record.is_permanently_deleted(self.clock.confirmed()) {
             return None;
         }
@@ -172,7 +174,7 @@ impl PrivateCa {
 
 /// Parses the ARN of the CA in a request, which must be in the caller's region.
 fn requested_arn(call: &ApiCall<'_>) -> Result<AuthorityArn, Exception> {
-    // The operations on policies have `ResourceArn` in place of `CertificateAuthorityArn`.
+    // The operations on policies use `ResourceArn` instead of `CertificateAuthorityArn`.
     let member = if call.input["ResourceArn"].is_null() { "CertificateAuthorityArn" } else { "ResourceArn" };
     let arn = AuthorityArn::from_member(member, call.input[member].as_str().unwrap_or_default())?;
 

@@ -14,8 +14,8 @@ use crate::state::Entry;
 use crate::status::{Status, StatusRule};
 use crate::{PrivateCa, errors};
 
-/// The maximum length of `CertificateChain`, in bytes. The model allows more, but the chain must fit into one
-/// record of the store.
+/// The maximum length of `CertificateChain`, in bytes. The API's model allows more, but the chain must fit
+/// into one database record.
 const MAX_CHAIN_LEN: usize = 192 * 1024;
 
 #[derive(Deserialize)]
@@ -59,9 +59,12 @@ impl PrivateCa {
         self.change(|state| {
             let ca = self.find_authority_in(state, call, StatusRule::IMPORT)?;
             let mut record = ca.record().clone();
+            // A CA keeps every certificate that was imported for it. They are numbered from 0, and
+            // `record.import` is the number of the current one.
             let import_number = record.import.map_or(0, |last| last + 1);
             record.import = Some(import_number);
-            // Renewing the certificate of an active CA doesn't count as a change of its status.
+            // `changed` is the time of the last status change. Renewing the certificate of an active CA
+            // doesn't change its status, so it keeps that time.
             if !StatusRule::IN_USE.allows(ca.status) {
                 record.changed = call.now;
             }

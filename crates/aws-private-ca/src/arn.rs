@@ -17,7 +17,8 @@ pub(crate) struct AuthorityArn {
 }
 
 impl AuthorityArn {
-    /// Parses the value of a request's member. The exception for an invalid ARN names `member`.
+    /// Parses `arn`, the value of the request member `member`. The member's name is used only in the error
+    /// message.
     pub(crate) fn from_member(member: &str, arn: &str) -> Result<Self, Exception> {
         Self::parse(arn).ok_or_else(|| {
             errors::invalid_arn(format!(

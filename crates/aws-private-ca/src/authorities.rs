@@ -1,4 +1,4 @@
-//! The operations that create, describe, list, update, delete and restore CAs.
+//! The operations that create, describe, list, update, delete and restore certificate authorities (CAs).
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::tags::{Tag, add_tags};
 use crate::view::AuthorityView;
 use crate::{PrivateCa, errors};
 
-/// The maximum number of CAs of an account in a region. A deleted CA counts as long as it can be restored.
+/// The maximum number of CAs per account and region. A deleted CA counts as long as it can be restored.
 const MAX_AUTHORITIES: usize = 200;
 /// How long a deleted CA can be restored by default, in days.
 const DEFAULT_RESTORATION_DAYS: i64 = 30;
@@ -72,11 +72,13 @@ impl PrivateCa {
     /// a concurrent request with the same idempotency token has created.
     fn generate_key_and_commit(&self, mut record: AuthorityRecord) -> Result<AuthorityArn, Exception> {
         let arn = record.arn();
-        // An RSA key can take seconds, so the records aren't locked here, and the commit checks them again.
+        // Generating an RSA key can take seconds, so the records aren't locked meanwhile. The commit
+        // therefore repeats the checks for a duplicate and for the quota.
         record.key = self.keys.generate(&arn, &record.configuration)?;
 
-        // A rejection is the inner error, and a failure of the store is the outer error. After the latter,
-        // the record may have been written anyway, so the key must not be deleted.
+        // The inner error is a rejected request, whose key is deleted below. The outer error is a failure of
+        // the store. The record may have been written despite that failure, so `?` returns without deleting
+        // the key.
         let outcome = self.change(|state| {
             Ok(match find_duplicate_or_check_quota(state, &record) {
                 Ok(None) => (vec![Entry::authority(record.clone())], Ok(arn.clone())),
@@ -106,14 +108,14 @@ impl PrivateCa {
         call: &ApiCall<'_>,
         paging: Paging,
     ) -> Result<Page<AuthorityView>, Exception> {
-        let wants_own = call.input["ResourceOwner"] != "OTHER_ACCOUNTS";
+        let lists_own_cas = call.input["ResourceOwner"] != "OTHER_ACCOUNTS";
         let state = self.records.read();
 
         let mut by_creation = BTreeMap::new();
         for record in state.authority_records() {
             let is_own = record.account == call.caller.account;
             if record.region == call.caller.region
-                && is_own == wants_own
+                && is_own == lists_own_cas
                 && let Some(ca) = self.lookup(&state, &record.id, call.now)
                 && (is_own || ca.permits(call, "DescribeCertificateAuthority"))
             {
@@ -132,7 +134,7 @@ impl PrivateCa {
         input: UpdateInput,
     ) -> Result<Value, Exception> {
         // The API reference requires the status ACTIVE or DISABLED for every update, but AWS enforces that
-        // only when the request has `Status`: see test_ca_crud in
+        // only when the request has `Status`. This follows AWS's behavior, as shown by test_ca_crud in
         // https://github.com/aws-controllers-k8s/acmpca-controller.
         let rule = if input.status.is_some() { StatusRule::SET_STATUS } else { StatusRule::WITH_KEY };
 
@@ -166,6 +168,7 @@ impl PrivateCa {
         self.edit_authority(call, StatusRule::DELETE, |ca, record| {
             record.changed = call.now;
             record.deletion = Some(match ca.status {
+                // A CA that never had a usable key has no restoration period.
                 Status::Creating | Status::Failed => Deletion::Final,
                 _ => Deletion::RestorableUntil(call.now.plus_seconds(days * DAY)),
             });
@@ -222,7 +225,7 @@ fn new_record(call: &ApiCall<'_>, input: CreateInput) -> Result<AuthorityRecord,
     })
 }
 
-/// Returns the CA that an earlier request with the same idempotency token and configuration has created. If
+/// Returns the ARN of an existing CA that was created with the same idempotency token and configuration. If
 /// there is no such CA, checks that the account's quota allows one more.
 fn find_duplicate_or_check_quota(
     state: &State,

@@ -1,4 +1,11 @@
-//! `IssueCertificate`, `GetCertificate` and `RevokeCertificate`.
+//! The operations `IssueCertificate`, `GetCertificate` and `RevokeCertificate`.
+//!
+//! Each certificate that is imported for a certificate authority (CA) has an *import number*, starting at 0.
+//! The `import` field of an issued certificate is the number of the CA certificate that issued it, or `None`
+//! if the certificate is self-signed.
+//!
+//! Restoring a backup loses the certificates that were issued after the backup. They can still be revoked,
+//! and the revocation is then stored in a *placeholder*: a record without the certificate itself.
 
 use std::sync::Arc;
 
@@ -6,7 +13,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::{Exception, quoted};
 use strongroom_aws_pki::{
-    ApiPassthrough, Order, RevocationReason, Serial, SigningAlgorithm, Summary, Template, Validity,
+    ApiPassthrough, Chain, Order, RevocationReason, Serial, SigningAlgorithm, Summary, Template, Validity,
     certificate_pem,
 };
 
@@ -17,8 +24,8 @@ use crate::state::{Entry, State};
 use crate::status::StatusRule;
 use crate::{PrivateCa, errors, serials};
 
-/// The maximum number of certificates that one CA can issue. AWS allows more if the CA has no complete CRL,
-/// but the daemon keeps all certificates in memory.
+/// The maximum number of certificates that one CA can issue. AWS allows more if the CA has no complete CRL.
+/// Here the limit always applies, because the daemon keeps all certificates in memory.
 const MAX_CERTIFICATES: usize = 1_000_000;
 
 #[derive(Deserialize)]
@@ -56,7 +63,7 @@ impl PrivateCa {
         // The status that the CA needs depends on the template, so the status is checked after the template.
         let ca = self.find_authority(call, StatusRule::ALWAYS)?;
         let template = resolve_template(call, &ca, input.template_arn.as_deref())?;
-        let rule = if template.is_root() { StatusRule::ISSUE_OWN } else { StatusRule::ISSUE };
+        let rule = if template.is_root() { StatusRule::ISSUE_SELF_SIGNED } else { StatusRule::ISSUE };
         rule.check(ca.status)?;
 
         let returns_certificate = input.return_values.as_deref() == Some("CERTIFICATE");
@@ -83,7 +90,7 @@ impl PrivateCa {
         Ok(response)
     }
 
-    /// Builds a certificate, and has the cluster sign it. The returned record isn't committed yet.
+    /// Builds a certificate, and signs it in the HSM cluster. The returned record isn't committed yet.
     fn sign_certificate(
         &self,
         call: &ApiCall<'_>,
@@ -182,13 +189,17 @@ impl PrivateCa {
             let ca = self.find_authority_in(state, call, StatusRule::ALWAYS)?;
             let lookup = find_by_serial(state, call, &ca, &input.certificate_serial);
 
-            // This error takes precedence over a wrong status, because Terraform looks for its message even
-            // when it destroys a root CA that never became active.
-            if lookup.as_ref().is_ok_and(|certificate| certificate.import.is_none()) {
+            // This error is checked before the CA's status, because Terraform looks for its message even when
+            // it destroys a root CA that never became active.
+            let is_self_signed = lookup.as_ref().is_ok_and(|certificate| certificate.import.is_none());
+            if is_self_signed {
                 return Err(errors::invalid_request(
                     "Self-signed certificate can not be revoked. Remove it where clients trust it.",
                 ));
             }
+
+            // The order of these checks determines which error is reported. A CA that can't have issued
+            // anything reports its status, but an expired or pending CA first reports an unknown certificate.
             StatusRule::WITH_ISSUED.check(ca.status)?;
             let mut certificate = lookup?;
             StatusRule::IN_USE.check(ca.status)?;
@@ -248,23 +259,29 @@ fn next_certificate_number(state: &State, ca_id: &str) -> Result<usize, Exceptio
     )))
 }
 
-/// Determines under which issuer identity a CA issues now, by comparing its current certificate with the
-/// certificates that it had before.
+/// Determines the issuer identity (subject and key identifier) of a CA's new certificates, by comparing the
+/// current CA certificate with the earlier ones.
 fn current_crl_issuer(state: &State, ca: &ResolvedAuthority) -> CrlIssuer {
     let Some(current) = &ca.chain else { return CrlIssuer::ORIGINAL };
     let ca_id = &ca.record().id;
     let latest_import = ca.record().import.unwrap_or_default();
 
-    let has_same_issuer =
-        |import| state.chain(ca_id, Some(import)).is_some_and(|chain| chain.is_same_issuer(current));
+    let first_import = (0..latest_import).find(|import| has_same_issuer(state, ca_id, *import, current));
+    let complete_crl_import = state.issued(ca_id).complete_crl_import;
     CrlIssuer {
-        first_import: (0..latest_import).find(|import| has_same_issuer(*import)).unwrap_or(latest_import),
-        signs_complete_crl: state.issued(ca_id).complete_crl_import.is_none_or(has_same_issuer),
+        first_import: first_import.unwrap_or(latest_import),
+        signs_complete_crl: complete_crl_import
+            .is_none_or(|import| has_same_issuer(state, ca_id, import, current)),
     }
 }
 
-/// Returns a copy of the record for the certificate that `RevokeCertificate` names, or a placeholder if a
-/// restore may have lost that record.
+/// Returns whether the CA certificate with the number `import` has the same issuer identity as `current`.
+fn has_same_issuer(state: &State, ca_id: &str, import: u32, current: &Chain) -> bool {
+    state.chain(ca_id, Some(import)).is_some_and(|chain| chain.is_same_issuer(current))
+}
+
+/// Returns a copy of the record of the certificate to revoke, or a new placeholder if a restore may have lost
+/// that record.
 fn find_by_serial(
     state: &State,
     call: &ApiCall<'_>,

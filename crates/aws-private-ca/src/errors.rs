@@ -1,4 +1,5 @@
-//! Constructors for the exceptions of the Private CA API. Each function in the table takes the message.
+//! Constructors for the exceptions of the Private CA API. Each row of `exceptions!` defines a function that
+//! takes the message, and returns the exception with the given name.
 //!
 //! The exceptions for invalid X.509 structures come from `strongroom_aws_pki::PkiError`.
 

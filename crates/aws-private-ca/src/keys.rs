@@ -1,4 +1,7 @@
-//! Generates, uses and deletes the private keys of CAs, which are in a cluster that only this service uses.
+//! Generates, uses and deletes the private keys of certificate authorities (CAs). The keys are in an HSM
+//! cluster that only this service uses.
+//!
+//! An *orphan* is a key whose CA couldn't be created. The background worker deletes orphans.
 
 use std::sync::Arc;
 
@@ -14,10 +17,10 @@ use crate::errors;
 use crate::model::MAX_PEM_LEN;
 use crate::records::{Bytes, PublicKey};
 
-/// The crypto user as which Private CA logs in to its cluster, and who owns the keys of all CAs.
+/// The HSM user that Private CA logs in as. This user owns the keys of all CAs.
 pub const CA_USER: &str = "causer";
 
-/// The maximum number of orphaned keys that wait for their deletion. Further orphans stay in the cluster.
+/// The maximum number of orphans that are queued for deletion. Further orphans are left in the cluster.
 const MAX_ORPHANS: usize = 1000;
 
 /// The key pairs of all CAs. The label of a key in the cluster is the ARN of its CA.
@@ -32,7 +35,7 @@ impl AuthorityKeys {
         Self { hsm, orphans: Mutex::default() }
     }
 
-    /// Creates the cluster without waiting for the first key to need it.
+    /// Creates the cluster now. Otherwise it's created when it's first used.
     pub(crate) fn create_cluster(&self) -> Result<(), ConnectError> {
         self.hsm.get().map(drop)
     }
@@ -44,13 +47,17 @@ impl AuthorityKeys {
         arn: &AuthorityArn,
         configuration: &Configuration,
     ) -> Result<Option<PublicKey>, Exception> {
-        let Some((mechanism, size)) = configuration.key_algorithm.generation() else { return Ok(None) };
+        let Some((mechanism, size_attributes)) = configuration.key_algorithm.generation() else {
+            return Ok(None);
+        };
 
         let result = self
-            .with_key(arn, |hsm, key| hsm.generate_pair(key, mechanism, size, &[A::VERIFY], &[A::SIGN]))
+            .with_key(arn, |hsm, key| {
+                hsm.generate_pair(key, mechanism, size_attributes, &[A::VERIFY], &[A::SIGN])
+            })
             .and_then(|()| self.sign_csr(arn, configuration));
-        // The key can exist even if its generation reported an error, because the response may have been
-        // lost.
+        // Even after an error the key may exist, for example if only the cluster's response was lost. Queue
+        // it for deletion in case it does.
         if result.is_err() {
             self.delete_later(arn);
         }
@@ -117,9 +124,10 @@ impl AuthorityKeys {
     }
 
     fn hsm(&self) -> Result<Arc<Hsm>, Exception> {
-        self.hsm.get().map_err(|problem| {
-            let message = format!("The cluster {CA_CLUSTER} can't be used: {problem}.");
-            // Clients retry internal errors, which is pointless if the cluster's files are gone.
+        self.hsm.get().map_err(|error| {
+            let message = format!("The cluster {CA_CLUSTER} can't be used: {error}.");
+            // Clients retry internal errors. That is pointless if the cluster's files are gone, so that case
+            // is reported as a failed request instead.
             if self.hsm.is_missing() { errors::request_failed(message) } else { errors::internal(message) }
         })
     }

@@ -1,5 +1,5 @@
-//! The AWS Private CA API. The records of certificate authorities (CAs) and their certificates are in a
-//! store; the private keys of the CAs are in a cluster.
+//! The AWS Private CA API. Records of certificate authorities (CAs) and their certificates are kept in a
+//! database (the store), and the CAs' private keys are kept in an HSM cluster.
 //!
 //! [`PrivateCa`] implements the service. `model.rs` describes the input of each operation, and `service.rs`
 //! maps each operation to a method of [`PrivateCa`], which is in the file for its subject. `access.rs` finds

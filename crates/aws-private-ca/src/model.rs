@@ -56,14 +56,15 @@ texts! {
 /// The maximum length of a certificate signing request or of an imported certificate, in bytes.
 pub(crate) const MAX_PEM_LEN: usize = 32 * 1024;
 
-// The members and shapes from which the inputs are composed.
+// The members and shapes from which the inputs are composed. The two numbers in a shape are a minimum and a
+// maximum: of the value for `Number`, of the length for `Bytes`, and of the number of entries for `List`.
 const AUTHORITY: Member = required("CertificateAuthorityArn", Shape::Text(&ARN));
 const RESOURCE: Member = required("ResourceArn", Shape::Text(&ARN));
 const IDEMPOTENCY_TOKEN: Member = optional("IdempotencyToken", Shape::Text(&TOKEN));
 const MAX_RESULTS: Member = optional("MaxResults", Shape::Number(1, 1000));
 const PAGE_TOKEN: Member = optional("NextToken", Shape::Text(&NEXT_TOKEN));
 const REPLICA_REGION: Member = required("ReplicaRegion", Shape::Text(&REGION));
-const SERVICE: Member = required("Principal", Shape::Text(&PRINCIPAL));
+const SERVICE_PRINCIPAL: Member = required("Principal", Shape::Text(&PRINCIPAL));
 const SOURCE_ACCOUNT: Member = optional("SourceAccount", Shape::Text(&ACCOUNT));
 const ENABLED: Member = required("Enabled", Shape::Boolean);
 
@@ -132,7 +133,7 @@ pub(crate) static CREATE_AUTHORITY: &[Member] = &[
     ),
 ];
 pub(crate) static CREATE_PERMISSION: &[Member] =
-    &[AUTHORITY, SERVICE, SOURCE_ACCOUNT, required("Actions", Shape::List(&ACTION, 1, 4))];
+    &[AUTHORITY, SERVICE_PRINCIPAL, SOURCE_ACCOUNT, required("Actions", Shape::List(&ACTION, 1, 4))];
 pub(crate) static CREATE_REPLICA: &[Member] = &[
     AUTHORITY,
     REPLICA_REGION,
@@ -148,7 +149,7 @@ pub(crate) static CREATE_REPORT: &[Member] = &[
 ];
 pub(crate) static DELETE_AUTHORITY: &[Member] =
     &[AUTHORITY, optional("PermanentDeletionTimeInDays", Shape::Number(7, 30))];
-pub(crate) static DELETE_PERMISSION: &[Member] = &[AUTHORITY, SERVICE, SOURCE_ACCOUNT];
+pub(crate) static DELETE_PERMISSION: &[Member] = &[AUTHORITY, SERVICE_PRINCIPAL, SOURCE_ACCOUNT];
 pub(crate) static DESCRIBE_REPORT: &[Member] =
     &[AUTHORITY, required("AuditReportId", Shape::Text(&REPORT_ID))];
 pub(crate) static GET_CERTIFICATE: &[Member] = &[AUTHORITY, required("CertificateArn", Shape::Text(&ARN))];

@@ -36,7 +36,7 @@ impl Paging {
         member: &'static str,
         items: impl IntoIterator<Item = (String, T)>,
     ) -> Result<Page<T>, Exception> {
-        // A token is bound to this identity of the list, so the token of another list is rejected.
+        // Each token is bound to a string that identifies its list, so a token from another list is rejected.
         let authority_arn = &call.input["CertificateAuthorityArn"];
         let list = List(format!("{member} {} {} {authority_arn}", call.caller.account, call.caller.region));
         let after = self.next_token.as_deref().map(|token| list.key(token)).transpose().map_err(|_| {

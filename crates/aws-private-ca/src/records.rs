@@ -14,8 +14,8 @@ use strongroom_aws_pki::{AuthorityType, Configuration, RevocationReason, Revoked
 use crate::arn::AuthorityArn;
 use crate::revocation::RevocationConfiguration;
 
-/// How long a request with the same idempotency token returns the same CA or certificate, in seconds.
-const TOKEN_LIFETIME: i64 = 5 * 60;
+/// How long a request with the same idempotency token returns the same CA or certificate.
+const TOKEN_LIFETIME_SECONDS: i64 = 5 * 60;
 
 choices! {
     /// The kind of certificates that a CA issues.
@@ -55,7 +55,8 @@ pub(crate) struct AuthorityRecord {
     pub(crate) token: Option<String>,
     /// The CA's public key. It's `None` if clusters don't support the CA's key algorithm.
     pub(crate) key: Option<PublicKey>,
-    /// The import number of the CA's current certificate: see [`ImportRecord`].
+    /// The number of the [`ImportRecord`] with the CA's current certificate. It's `None` before the first
+    /// import.
     pub(crate) import: Option<u32>,
     pub(crate) is_disabled: bool,
     pub(crate) deletion: Option<Deletion>,
@@ -67,8 +68,9 @@ pub(crate) struct AuthorityRecord {
     /// An upper bound for the numbers of all CRLs that the CA has published.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) crl_number: Option<u64>,
-    /// Whether the CA accepts any serial number for revocation. This is set when a restore may have lost
-    /// certificates whose serial numbers have no check digits, and so can't be recognized.
+    /// Whether the CA accepts any serial number for revocation. A CA normally recognizes its serial numbers
+    /// by their check digits, even if a restore has lost the certificate. This flag is set by the restore of
+    /// a backup from before check digits were introduced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) revokes_any_serial: bool,
 }
@@ -86,6 +88,7 @@ pub(crate) struct PublicKey {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Deletion {
+    /// The CA is deleted, but can be restored until this time.
     RestorableUntil(Timestamp),
     /// The worker is removing the CA's key and records. The CA stays deleted even if the clock is set back.
     Final,
@@ -197,9 +200,10 @@ impl CertificateRecord {
 
 /// Returns whether an idempotency token that was first used at `first_use` is still valid.
 pub(crate) fn is_token_valid(first_use: Timestamp, now: Timestamp) -> bool {
-    // The window also reaches back, because a concurrent request that committed first can have read the clock
-    // later than this request.
-    (first_use.plus_seconds(-TOKEN_LIFETIME)..first_use.plus_seconds(TOKEN_LIFETIME)).contains(&now)
+    // The window also extends into the past. A concurrent request may have committed first, although it read
+    // the clock later than this request did.
+    (first_use.plus_seconds(-TOKEN_LIFETIME_SECONDS)..first_use.plus_seconds(TOKEN_LIFETIME_SECONDS))
+        .contains(&now)
 }
 
 impl Serialize for Bytes {

@@ -22,7 +22,7 @@ use crate::status::StatusRule;
 use crate::view::WireTime;
 use crate::{PrivateCa, errors};
 
-/// The maximum number of reports that are kept for one CA. A further report replaces the oldest.
+/// The maximum number of reports that are kept for one CA. Creating one more removes the oldest.
 const MAX_REPORTS: usize = 100;
 /// The prefix of a report's object key in its bucket.
 pub(crate) const REPORT_PREFIX: &str = "audit-report/";
@@ -122,7 +122,7 @@ impl PrivateCa {
     /// Responds to a request for a report in the same way as S3. Returns `None` for any other request.
     pub(crate) fn serve_report(&self, request: &HttpRequest<'_>, access: &Access) -> Option<HttpResponse> {
         let path = percent_decoded(request.path.as_bytes());
-        // A CRL can have a custom path, which may contain the prefix of reports.
+        // Leave requests for CRLs to their own handler, even if a CRL's custom path contains `REPORT_PREFIX`.
         if !matches!(request.method, "GET" | "HEAD") || path.ends_with(".crl") {
             return None;
         }
@@ -164,7 +164,7 @@ impl PrivateCa {
         caller: &Caller,
         location: &ObjectLocation<'_>,
     ) -> Result<(ResolvedAuthority, Report), Exception> {
-        self.check_current()?;
+        self.check_records_are_current()?;
         let now = self.clock.now();
 
         // The object key is `audit-report/CA_ID/REPORT_ID.FORMAT`.
@@ -185,6 +185,7 @@ impl PrivateCa {
         Ok((ca, report))
     }
 
+    /// Returns the content of a report, from the cache if it's the report that was requested last.
     fn report_content(&self, ca: &ResolvedAuthority, report: &Report) -> Result<Arc<Vec<u8>>, Exception> {
         let mut cache = self.report_cache.0.lock();
         if let Some((cached_id, content)) = &*cache

@@ -9,10 +9,11 @@ use crate::state::AUTHORITY_KIND;
 /// The circumstances of a restore, which determine how the records are adjusted.
 #[derive(Clone, Copy, Debug)]
 pub struct Restoration {
-    /// The system's time, in milliseconds since 1970. CRL numbers follow the time, so every CRL since the
-    /// backup has a lower number than this.
+    /// The system time of the restore, in milliseconds since 1970. CRL numbers are derived from the time, so
+    /// every CRL that was published since the backup has a lower number than this.
     pub millis: u64,
     /// Whether the backup comes from a version of Strongroom whose serial numbers had no check digits.
+    /// Without them, a CA can't recognize the certificates that it issued after the backup.
     pub may_lack_check_digits: bool,
 }
 
@@ -22,6 +23,7 @@ impl Restoration {
         if key.first() != Some(&AUTHORITY_KIND) {
             return value;
         }
+        // A corrupt record is passed on unchanged, and is reported when the records are loaded.
         let Some(mut record) = decode::<AuthorityRecord>(&value) else { return value };
 
         record.crl_number = record.crl_number.max(Some(self.millis));

@@ -1,4 +1,5 @@
-//! A CA's `RevocationConfiguration`, and the CRL and OCSP URLs that it puts into certificates.
+//! The `RevocationConfiguration` of a certificate authority (CA), and the CRL and OCSP URLs that it puts into
+//! certificates.
 
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -92,7 +93,8 @@ pub(crate) struct RevocationUrls {
 /// its own CRLs.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CrlIssuer {
-    /// The import number of the first CA certificate with this identity.
+    /// The number of the first CA certificate with this identity. A CA's certificates are numbered from 0, in
+    /// the order in which they were imported.
     pub(crate) first_import: u32,
     /// Whether the complete CRL is signed under this identity. If it isn't, new certificates must name a
     /// partition instead.
@@ -100,7 +102,7 @@ pub(crate) struct CrlIssuer {
 }
 
 impl CrlIssuer {
-    /// The identity of a CA whose certificate has never been renewed with a different one.
+    /// The identity in a CA's first certificate.
     pub(crate) const ORIGINAL: Self = Self { first_import: 0, signs_complete_crl: true };
 }
 
@@ -238,7 +240,8 @@ fn normalize_cname(member: &str, cname: &mut Option<String>) -> Result<(), Excep
     Ok(())
 }
 
-/// Returns the exception for an invalid configuration. `problem` starts with the name of the wrong member.
+/// Returns the exception for an invalid configuration. `problem` must start with the name of the invalid
+/// member.
 fn invalid(problem: &str) -> Exception {
     errors::validation(format!("RevocationConfiguration.{problem}."))
 }

@@ -1,9 +1,9 @@
 //! Certificate serial numbers with check digits, by which a CA recognizes its own serial numbers without a
 //! record.
 //!
-//! After a restore, the CA can therefore revoke certificates that it issued after the backup, and still
-//! reject a mistyped serial number. The check digits needn't be secret, because only the CA's owner can
-//! revoke a certificate that has no record.
+//! Restoring a backup loses the records of newer certificates. With check digits, the CA can still revoke
+//! those certificates, and yet reject a mistyped serial number. The check digits needn't be secret, because
+//! only the CA's owner can revoke a certificate that has no record.
 
 use sha2::{Digest, Sha256};
 use strongroom_aws_pki::Serial;

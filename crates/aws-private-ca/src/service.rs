@@ -79,8 +79,8 @@ operations! {
     UpdateCertificateAuthority update_authority UPDATE_AUTHORITY true,
 }
 
-/// Returns a stand-in for a Private CA that couldn't be started. It fails every call, and names `cause` in
-/// the error.
+/// Returns a stand-in for a Private CA that couldn't be started. It fails every call with an error that
+/// includes `cause`.
 pub fn unavailable(cause: String) -> Arc<dyn Service> {
     Arc::new(UnavailableService::new(&API, OPERATIONS, cause).with_files(is_file_request))
 }
@@ -140,7 +140,8 @@ impl HostedService for PrivateCa {
 
     fn work(&self) -> Result<Duration, Exception> {
         self.trail.expire(&*self.clock);
-        Ok(if self.clean_up_step()? { Duration::ZERO } else { POLL_INTERVAL })
+        let did_work = self.clean_up_step()?;
+        Ok(if did_work { Duration::ZERO } else { POLL_INTERVAL })
     }
 
     fn problems(&self) -> Vec<ServiceProblem> {
@@ -160,8 +161,8 @@ impl HostedService for PrivateCa {
             .collect()
     }
 
-    /// Returns the CAs that aren't deleted, and their certificates that aren't revoked. Callers can't name
-    /// either, so all names are empty.
+    /// Returns the kind and the name of each CA that isn't deleted, and of each of its unrevoked
+    /// certificates. The API gives these resources no user-chosen names, so all names are empty.
     fn resources(&self) -> Vec<(&'static str, String)> {
         let state = self.records.read();
 
@@ -209,7 +210,7 @@ impl PrivateCa {
         operation: Operation,
         protocol: Protocol,
     ) -> Result<Response, Exception> {
-        self.check_current()?;
+        self.check_records_are_current()?;
         call.caller
             .region
             .check_among(&self.config.regions)

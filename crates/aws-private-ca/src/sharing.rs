@@ -63,7 +63,8 @@ pub(crate) struct PermissionView {
 
 impl PrivateCa {
     pub(crate) fn put_policy(&self, call: &ApiCall<'_>, input: PolicyInput) -> Result<Value, Exception> {
-        // The policy is parsed before the records are locked, but errors about the CA take precedence.
+        // Parse the policy before the records are locked. Its error is reported only inside the edit, because
+        // errors about the CA take precedence.
         let parsed = parse_policy(call, &input.policy);
 
         self.edit_authority(call, StatusRule::WITH_KEY, |_, record| {
@@ -135,7 +136,7 @@ impl PrivateCa {
         input: PermissionInput,
     ) -> Result<Value, Exception> {
         self.edit_authority(call, StatusRule::NOT_DELETED, |_, record| {
-            if record.permission.is_none() || !input.names_acm_of(record) {
+            if record.permission.is_none() || !input.is_acm_in_owner_account(record) {
                 return Err(errors::not_found(
                     "The CA has no permission for this Principal and SourceAccount: ListPermissions shows \
                      all.",
@@ -163,7 +164,7 @@ impl PermissionInput {
             )));
         }
 
-        if !self.names_acm_of(authority) {
+        if !self.is_acm_in_owner_account(authority) {
             return Err(errors::invalid_request(
                 "SourceAccount must be the CA's account. Use PutPolicy for other accounts.",
             ));
@@ -172,7 +173,7 @@ impl PermissionInput {
     }
 
     /// Returns whether the request's principal is ACM in the CA's own account.
-    fn names_acm_of(&self, authority: &AuthorityRecord) -> bool {
+    fn is_acm_in_owner_account(&self, authority: &AuthorityRecord) -> bool {
         self.principal == ACM
             && self.source_account.as_ref().is_none_or(|account| *account == authority.account)
     }

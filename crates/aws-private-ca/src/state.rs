@@ -1,10 +1,14 @@
-//! The in-memory state of Private CA, and the conversion of its records to and from the store.
+//! The in-memory state of Private CA, and the conversion of its records to and from the store, which is a
+//! key-value database.
 //!
 //! | key in the store | record |
 //! |---|---|
 //! | `aCA_ID` | [`AuthorityRecord`] |
 //! | `iCA_ID/NUMBER` | [`ImportRecord`] |
 //! | `cCA_ID/SERIAL` | [`CertificateRecord`] |
+//!
+//! An *import* is a certificate that was imported for a certificate authority (CA) itself. A CA's imports are
+//! numbered from 0.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -24,8 +28,8 @@ pub(crate) const AUTHORITY_KIND: u8 = b'a';
 const IMPORT_KIND: u8 = b'i';
 const CERTIFICATE_KIND: u8 = b'c';
 
-/// The kinds of records that stand for a customer's resources: the name of each kind in reports, and the
-/// first byte of its keys in the store.
+/// The kinds of record that represent a customer's resources. Each pair has the name to display for the kind,
+/// and the first byte of its keys in the store.
 pub const RECORD_KINDS: RecordKinds = &[("authorities", AUTHORITY_KIND), ("certificates", CERTIFICATE_KIND)];
 
 /// All records of Private CA, and the indexes that are derived from them.
@@ -37,7 +41,8 @@ pub(crate) struct State {
     pub(crate) imports: BTreeMap<(String, u32), Arc<Chain>>,
     /// The certificates that each CA has issued, by the CA's ID.
     issued: HashMap<String, IssuedCertificates>,
-    /// An index from the hashes of a CA's public key to the CA's ID. OCSP requests name the issuer by a hash.
+    /// An index from the hashes of a CA's public key to the CA's ID. OCSP requests identify the CA by such a
+    /// hash.
     pub(crate) key_hashes: HashMap<Vec<u8>, String>,
 }
 
@@ -60,8 +65,8 @@ pub(crate) struct IssuedCertificates {
     pub(crate) tokens: BTreeMap<(AccountId, String), Arc<CertificateRecord>>,
     /// The partitions of the CA's CRL, by the file name in their URL.
     pub(crate) partitions: BTreeMap<String, Partition>,
-    /// The import number of the CA certificate under which the complete CRL is signed: the latest that has
-    /// issued a certificate outside any partition.
+    /// The import under which the complete CRL is signed. This is the latest import that has issued a
+    /// certificate outside any partition.
     pub(crate) complete_crl_import: Option<u32>,
 }
 
@@ -69,8 +74,8 @@ pub(crate) struct IssuedCertificates {
 #[derive(Default)]
 pub(crate) struct Partition {
     pub(crate) url: String,
-    /// The import number of the CA certificate under which the partition is signed: the latest that has
-    /// issued a certificate in the partition.
+    /// The import under which the partition is signed. This is the latest import that has issued a
+    /// certificate in the partition.
     pub(crate) import: Option<u32>,
 }
 
@@ -104,7 +109,7 @@ impl PrivateCa {
     }
 
     /// Fails if this machine may have missed changes that other machines made to the records.
-    pub(crate) fn check_current(&self) -> Result<(), Exception> {
+    pub(crate) fn check_records_are_current(&self) -> Result<(), Exception> {
         self.records.check_current().map_err(|error| errors::internal(format!("{error}.")))
     }
 }
@@ -214,7 +219,8 @@ impl IssuedCertificates {
 
 impl Exportable for State {
     fn entries(&self) -> impl Iterator<Item = Entry> + use<> {
-        // The pattern has no `..`, so a new kind of record doesn't compile until backups include it.
+        // The pattern lists every field, so adding a kind of record fails to compile until backups include
+        // it.
         let Self { authorities, imports, issued, key_hashes: _ } = self;
 
         // The iterator must not borrow the state, so it works on a snapshot.

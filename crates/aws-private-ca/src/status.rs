@@ -80,7 +80,7 @@ impl StatusRule {
     };
 
     /// The rule for issuing a root CA's own certificate, which the CA needs before it can become active.
-    pub(crate) const ISSUE_OWN: Self =
+    pub(crate) const ISSUE_SELF_SIGNED: Self =
         Self { allowed: &[PendingCertificate, Active, Expired], ..Self::ISSUE };
 
     pub(crate) const DELETE: Self = Self {
@@ -102,7 +102,8 @@ impl StatusRule {
         }
 
         let message = format!("The certificate authority is in the {status} state. {}", self.message);
-        // A failed restore gets no hint, because the hint would lead toward deleting the CA.
+        // Only `RESTORE` allows `Deleted` and can still fail. Its error omits the hint, which for a restore
+        // would amount to advice on deleting the CA.
         if self.allows(Deleted) {
             return Err(errors::invalid_state(message));
         }

@@ -28,7 +28,8 @@ pub(crate) struct TaggingInput {
 }
 
 impl Tag {
-    /// Returns whether this tag of a request selects a stored tag. A tag without a value matches any value.
+    /// Returns whether this tag, from a request to remove tags, matches a stored tag. A tag without a value
+    /// matches any value.
     fn matches(&self, key: &str, value: &str) -> bool {
         self.key == key && self.value.as_ref().is_none_or(|expected| expected == value)
     }

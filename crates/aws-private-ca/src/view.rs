@@ -55,7 +55,8 @@ impl From<&ResolvedAuthority> for AuthorityView {
         let not_before = chain.map(|chain| Timestamp::from_seconds(chain.not_before()));
         let not_after = chain.map(|chain| Timestamp::from_seconds(chain.not_after()));
 
-        // The expiry of the certificate changes the CA's status, but not its record.
+        // The expiry of the certificate changes the CA's status without updating `record.changed`, so for an
+        // expired CA the later of the two times counts.
         let last_state_change = match not_after {
             Some(expiry) if ca.status == Status::Expired => expiry.max(record.changed),
             _ => record.changed,

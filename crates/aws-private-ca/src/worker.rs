@@ -1,4 +1,5 @@
-//! The background work of Private CA: removing orphaned keys, and deleted CAs that can no longer be restored.
+//! The background work of Private CA. It removes the keys of certificate authorities (CAs) whose creation
+//! failed, and deleted CAs that can no longer be restored.
 
 use std::time::Duration;
 
@@ -20,11 +21,13 @@ impl PrivateCa {
         if self.keys.delete_next_orphan()? {
             return Ok(true);
         }
-        if self.check_current().is_err() || !self.records.leads() {
+        // If several machines share the records, only the leader removes CAs, and only with up-to-date
+        // records.
+        if self.check_records_are_current().is_err() || !self.records.leads() {
             return Ok(false);
         }
 
-        // A removal can't be undone, so it must not follow a clock that has just jumped ahead.
+        // A removal can't be undone, so it uses the confirmed time, which ignores a sudden jump of the clock.
         let now = self.clock.confirmed();
         let Some(authority) = next_to_remove(&self.records.read(), now) else { return Ok(false) };
 
@@ -47,8 +50,8 @@ impl PrivateCa {
         })
     }
 
-    /// Deletes one batch of a CA's certificates and imports. When none are left, deletes the CA's key and
-    /// then its record.
+    /// Deletes one batch of the certificates that a CA has issued or imported. When none are left, deletes
+    /// the CA's key and then its record.
     fn continue_removal(&self, authority: &AuthorityRecord) -> Result<(), Exception> {
         let has_deleted_batch = self.change(|state| {
             let batch = deletion_batch(state, &authority.id);
@@ -62,6 +65,7 @@ impl PrivateCa {
         if authority.key.is_some() {
             self.keys.delete(&authority.arn())?;
         }
+        // An entry without a value deletes the record.
         self.change(|_| Ok((vec![Entry::Authority(authority.id.clone(), None)], ())))
     }
 }
@@ -71,7 +75,8 @@ fn next_to_remove(state: &State, now: Timestamp) -> Option<AuthorityRecord> {
     state.authority_records().find(|record| record.is_permanently_deleted(now)).cloned()
 }
 
-/// Returns the entries that delete up to [`MAX_BATCH_SIZE`] of a CA's certificates and imports.
+/// Returns the entries that delete up to [`MAX_BATCH_SIZE`] of the certificates that a CA has issued or
+/// imported.
 fn deletion_batch(state: &State, ca_id: &str) -> Vec<Entry> {
     let serials = state.issued(ca_id).certificates.keys();
     let imports = state.imports.range((ca_id.to_owned(), 0)..=(ca_id.to_owned(), u32::MAX));

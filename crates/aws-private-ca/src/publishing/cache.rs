@@ -1,4 +1,4 @@
-//! A cache of signed CRLs and OCSP responses, which saves the cluster a signature for each request.
+//! A cache of signed CRLs and OCSP responses, so that the HSM cluster doesn't have to sign for every request.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -34,13 +34,14 @@ pub(super) struct SignedResponse {
 /// Each request reads these values from the records, so it also notices changes that other machines made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ResponseInputs {
-    /// The import number of the CA certificate under which the response is signed.
-    pub(super) import: Option<u32>,
+    /// The sequence number of the CA certificate under which the response is signed. A renewal of the CA's
+    /// certificate adds a new number.
+    pub(super) import_number: Option<u32>,
     /// The number of revoked certificates that are relevant to the response. A revocation can't be undone, so
     /// an equal number means an equal set.
-    pub(super) revocations: usize,
-    /// How long the response is valid, in seconds.
-    pub(super) lifetime: i64,
+    pub(super) revocation_count: usize,
+    /// How long the response is valid.
+    pub(super) lifetime_seconds: i64,
 }
 
 impl SignedResponse {
@@ -51,17 +52,18 @@ impl SignedResponse {
         inputs: ResponseInputs,
         revoked: &[Revoked],
     ) -> Self {
-        // The tag needs a hyphen: S3 clients treat a tag without one as an MD5 digest, and verify it.
+        // S3 clients treat an entity tag without a hyphen as an MD5 digest and verify it, so this tag has
+        // one.
         let etag = format!("sha256-{}", hex(&Sha256::digest(&der)));
         // If a certificate was revoked in this second, another machine may have signed a response in the same
-        // second, just before the revocation.
+        // second, just before the revocation. Both responses would then have the same `Last-Modified`.
         let has_unique_date = revoked.iter().all(|entry| entry.time < signed_at.whole_seconds());
         Self { der, signed_at, inputs, etag, has_unique_date }
     }
 
     /// Returns the time at which the response expires.
     pub(super) fn next_update(&self) -> Timestamp {
-        self.signed_at.plus_seconds(self.inputs.lifetime)
+        self.signed_at.plus_seconds(self.inputs.lifetime_seconds)
     }
 
     /// Returns the HTTP response, which has the status 304 if the client already has this version.
@@ -76,9 +78,9 @@ impl SignedResponse {
         object.respond(request)
     }
 
-    /// Returns whether the response is in the first half of its lifetime.
+    /// Returns whether the response is in the first half of its lifetime, after which it's signed again.
     fn is_fresh(&self, now: Timestamp) -> bool {
-        (self.signed_at..self.signed_at.plus_seconds(self.inputs.lifetime / 2)).contains(&now)
+        (self.signed_at..self.signed_at.plus_seconds(self.inputs.lifetime_seconds / 2)).contains(&now)
     }
 }
 
@@ -92,6 +94,7 @@ impl<K: Eq + Hash> Cache<K> {
     /// Adds a response, replacing any previous response for `key`, and returns it.
     pub(super) fn insert(&self, key: K, mut response: SignedResponse) -> Arc<SignedResponse> {
         let mut entries = self.0.lock();
+        // Clients that have the previous response can't tell the two apart by date unless this one is newer.
         if let Some(previous) = entries.get(&key)
             && previous.signed_at.whole_seconds() >= response.signed_at.whole_seconds()
         {

@@ -1,4 +1,8 @@
 //! Serves certificate revocation lists (CRLs), and builds each one when a request first needs it.
+//!
+//! A certificate authority (CA) has one complete CRL, and can also have *partitions*, which each cover some
+//! of its certificates. A CA's own certificates are identified by an *import number*, which a renewal
+//! increments.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +19,8 @@ use crate::records::AuthorityRecord;
 use crate::state::{Entry, State};
 use crate::status::StatusRule;
 
-/// How far a CRL's `thisUpdate` lies before its signing, in seconds, so that clients with slow clocks accept
-/// it.
-const BACKDATING: i64 = 3600;
+/// How far a CRL's `thisUpdate` is backdated, so that clients with slow clocks accept the CRL.
+const BACKDATING_SECONDS: i64 = 3600;
 /// How long a request waits for another request to finish building a CRL.
 const BUILD_LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -50,7 +53,7 @@ impl PrivateCa {
     }
 
     fn cached_or_new_crl(&self, path: &str) -> Result<Arc<SignedResponse>, PublishError> {
-        self.check_current().map_err(|_| PublishError::Unavailable)?;
+        self.check_records_are_current().map_err(|_| PublishError::Unavailable)?;
         let publisher = &self.publisher;
 
         let now = self.clock.now();
@@ -59,17 +62,19 @@ impl PrivateCa {
             return Ok(crl);
         }
 
+        // This lock also ensures that only one request at a time builds a CRL.
         let mut unsaved_number =
             publisher.unsaved_crl_number.try_lock_for(BUILD_LOCK_TIMEOUT).ok_or(PublishError::Unavailable)?;
 
-        // Another request may have built this CRL while it held the lock.
+        // Check the cache again, because another request may have built this CRL while this one waited.
         let now = self.clock.now();
         let requested = self.resolve_crl(&self.records.read(), path, now).ok_or(PublishError::NotFound)?;
         if let Some(crl) = publisher.crls.get(&requested.id, requested.inputs, now) {
             return Ok(crl);
         }
 
-        // An unconfirmed jump of the clock must neither inflate the CRL number nor drop entries as expired.
+        // If the system clock has just jumped ahead, use the confirmed time, which ignores the jump. A wrong
+        // time would inflate the CRL number, and drop entries as expired.
         let trusted_time = if self.clock.is_in_doubt() { self.clock.confirmed() } else { now };
         // The number is reserved before the revocations are read. Otherwise a CRL could be missing a
         // revocation that a CRL with a lower number has.
@@ -77,7 +82,7 @@ impl PrivateCa {
         self.build_crl(path, number, trusted_time)
     }
 
-    /// Builds the CRL at `path` from the latest records, has the cluster sign it, and caches it.
+    /// Builds the CRL at `path` from the latest records, signs it in the HSM cluster, and caches it.
     fn build_crl(
         &self,
         path: &str,
@@ -88,14 +93,14 @@ impl PrivateCa {
         let now = self.clock.now();
         let requested = self.resolve_crl(&state, path, now).ok_or(PublishError::NotFound)?;
         let revoked = crl_entries(&state, &requested, trusted_time, now);
-        let chain = state.chain(&requested.id.ca_id, requested.inputs.import);
+        let chain = state.chain(&requested.id.ca_id, requested.inputs.import_number);
         drop(state);
 
         let RequestedCrl { ca, id, inputs } = requested;
         let crl = Crl {
             number,
-            this_update: now.whole_seconds() - BACKDATING,
-            next_update: now.whole_seconds() + inputs.lifetime,
+            this_update: now.whole_seconds() - BACKDATING_SECONDS,
+            next_update: now.whole_seconds() + inputs.lifetime_seconds,
             partition_url: id.partition_url.as_deref(),
             revoked: &revoked,
         };
@@ -114,6 +119,7 @@ impl PrivateCa {
         unsaved_number: &mut u64,
     ) -> u64 {
         let saved = self.change(|state| {
+            // If the CA has been removed meanwhile, the number doesn't matter: `build_crl` won't find the CA.
             let Some(latest) = state.authorities.get(&authority.id) else { return Ok((Vec::new(), 0)) };
             let number = next_crl_number(&latest.record, *unsaved_number, time);
             let record = AuthorityRecord { crl_number: Some(number), ..latest.record.clone() };
@@ -132,19 +138,20 @@ impl PrivateCa {
         let mut segments = path.rsplit('/');
         let file_name = segments.next()?;
         let directory = segments.next()?;
+        // If the path is that of a known partition, its directory is the CA's ID. Otherwise its file name is.
         let partition = state.issued(directory).partitions.get(file_name);
         let ca_id = if partition.is_some() { directory } else { file_name.strip_suffix(".crl")? };
 
         let ca = self.lookup(state, ca_id, now).filter(|ca| StatusRule::IN_USE.allows(ca.status))?;
         let issued = state.issued(ca_id);
 
-        // The CRL is signed under the CA certificate that issued the certificates that it covers, because the
-        // CA's current certificate can have a different subject.
+        // Sign the CRL under the CA certificate that issued the covered certificates. The CA's current
+        // certificate can have a different subject, which wouldn't match their issuer.
         let issuing_import = partition.map_or(issued.complete_crl_import, |partition| partition.import);
         let inputs = ResponseInputs {
-            import: issuing_import.or(ca.record().import),
-            revocations: issued.revoked.len(),
-            lifetime: ca.record().revocation.crl_lifetime()?,
+            import_number: issuing_import.or(ca.record().import),
+            revocation_count: issued.revoked.len(),
+            lifetime_seconds: ca.record().revocation.crl_lifetime()?,
         };
         let id = CrlId {
             ca_id: ca_id.to_owned(),
@@ -154,8 +161,9 @@ impl PrivateCa {
     }
 }
 
-/// Returns the CRL number that follows a CA's last one. The number is at least the time in milliseconds, so
-/// that a CA that is restored from a backup can continue above the numbers that it has lost.
+/// Returns the CRL number that follows a CA's last one. The number is at least the current time in
+/// milliseconds. A CA that is restored from a backup has lost its latest numbers, and can still continue
+/// above them this way.
 fn next_crl_number(authority: &AuthorityRecord, unsaved_number: u64, time: Timestamp) -> u64 {
     let last = authority.crl_number.unwrap_or_default().max(unsaved_number);
     last.saturating_add(1).max(time.millis().unsigned_abs())
@@ -170,11 +178,15 @@ fn crl_entries(state: &State, crl: &RequestedCrl, trusted_time: Timestamp, now: 
         .revoked
         .iter()
         .filter_map(|serial| issued.certificates.get(serial))
+        // A partition lists its own certificates, and also placeholders. Those stand for certificates whose
+        // records were lost in a restore, so their partition is unknown.
         .filter(|certificate| {
             partition_url.is_none() || certificate.partition == *partition_url || certificate.is_placeholder()
         })
         // An expired certificate stays listed for one more CRL period (RFC 5280 section 3.3).
-        .filter(|certificate| trusted_time.whole_seconds() <= certificate.not_after + crl.inputs.lifetime)
+        .filter(|certificate| {
+            trusted_time.whole_seconds() <= certificate.not_after + crl.inputs.lifetime_seconds
+        })
         .filter_map(|certificate| certificate.revocation_entry(now))
         .collect()
 }

@@ -1,8 +1,8 @@
 //! Serves certificate revocation lists (CRLs) and OCSP responses over HTTP.
 //!
-//! These requests aren't authenticated, so a rejection never gives its reason, and signing is limited: the
-//! cluster signs only for a request that has a CA's random ID or a certificate's random serial number, and
-//! only if no cached response is still valid.
+//! These requests aren't authenticated, so a rejection never gives its reason. They also must not be able to
+//! keep the HSM cluster busy. The cluster therefore signs only if the request has a CA's random ID or a
+//! certificate's random serial number, and no cached response is still valid.
 
 mod cache;
 mod crl;
@@ -30,19 +30,19 @@ pub(crate) struct Publisher {
     ocsp_responses: Cache<OcspRequest>,
 }
 
-/// The reason why a request gets no CRL or signed OCSP response.
+/// The reason why a CRL or a signed OCSP response can't be served.
 #[derive(Debug, Clone, Copy)]
 enum PublishError {
     /// No CA publishes the requested CRL or certificate status.
     NotFound,
-    /// The cluster or etcd is unavailable, so the client should retry.
+    /// The HSM cluster or the shared database is unavailable, so the client should retry.
     Unavailable,
 }
 
 impl PrivateCa {
     /// Responds to a request for a CRL, or to an OCSP request. Returns `None` for any other request.
     ///
-    /// Only the end of the path counts, because a CA's configuration and HTTP proxies can add any prefix.
+    /// The start of the path is ignored, because a CA's configuration and HTTP proxies can add any prefix.
     pub(crate) fn serve_revocation_request(&self, request: &HttpRequest<'_>) -> Option<HttpResponse> {
         let path = percent_decoded(request.path.as_bytes());
         let mut response = match request.method {
@@ -50,7 +50,7 @@ impl PrivateCa {
             _ => self.serve_ocsp(request, &path)?,
         };
 
-        // Clients must see a revocation immediately, even behind a caching proxy.
+        // Clients must see a revocation immediately, even behind a caching proxy, so caches must revalidate.
         if response.headers.iter().all(|(name, _)| *name != "cache-control") {
             response.headers.push(("cache-control", "no-cache".to_owned()));
         }

@@ -17,8 +17,8 @@ use crate::records::CertificateRecord;
 use crate::status::StatusRule;
 
 const CONTENT_TYPE: &str = "application/ocsp-response";
-/// How long a response is valid, in seconds.
-const RESPONSE_LIFETIME: i64 = 3600;
+/// How long a response is valid.
+const RESPONSE_LIFETIME_SECONDS: i64 = 3600;
 /// The maximum number of positions in a path at which decoding an OCSP request is attempted.
 const MAX_DECODE_ATTEMPTS: usize = 4;
 
@@ -33,9 +33,9 @@ struct QueriedCertificate {
 impl PrivateCa {
     /// Responds to an OCSP request. Returns `None` if the HTTP request isn't one.
     pub(super) fn serve_ocsp(&self, request: &HttpRequest<'_>, path: &str) -> Option<HttpResponse> {
-        let is_addressed = is_addressed_to_ocsp(request, path);
+        let is_for_ocsp = is_addressed_to_ocsp(request, path);
         let ocsp_request = match request.method {
-            "POST" if is_addressed => OcspRequest::read(request.body),
+            "POST" if is_for_ocsp => OcspRequest::read(request.body),
             "GET" | "HEAD" => request_in_path(path),
             _ => return None,
         };
@@ -46,7 +46,7 @@ impl PrivateCa {
                 Err(PublishError::NotFound) => OcspResponseStatus::Unauthorized,
                 Err(PublishError::Unavailable) => OcspResponseStatus::TryLater,
             },
-            None if is_addressed => OcspResponseStatus::MalformedRequest,
+            None if is_for_ocsp => OcspResponseStatus::MalformedRequest,
             None => return None,
         };
 
@@ -56,16 +56,16 @@ impl PrivateCa {
     }
 
     fn cached_or_new_ocsp_response(&self, request: OcspRequest) -> Result<Arc<SignedResponse>, PublishError> {
-        self.check_current().map_err(|_| PublishError::Unavailable)?;
+        self.check_records_are_current().map_err(|_| PublishError::Unavailable)?;
         let now = self.clock.now();
         let QueriedCertificate { certificate, ca, issuer_chain } =
             self.find_queried_certificate(&request, now).ok_or(PublishError::NotFound)?;
 
         let revoked = certificate.revocation_entry(now);
         let inputs = ResponseInputs {
-            import: certificate.import,
-            revocations: usize::from(revoked.is_some()),
-            lifetime: RESPONSE_LIFETIME,
+            import_number: certificate.import,
+            revocation_count: usize::from(revoked.is_some()),
+            lifetime_seconds: RESPONSE_LIFETIME_SECONDS,
         };
         let cache = &self.publisher.ocsp_responses;
         if let Some(cached) = cache.get(&request, inputs, now) {
@@ -73,14 +73,16 @@ impl PrivateCa {
         }
 
         let this_update = now.whole_seconds();
-        let next_update = this_update + RESPONSE_LIFETIME;
+        let next_update = this_update + RESPONSE_LIFETIME_SECONDS;
+        let produced_at = this_update;
         let unsigned =
-            ca.issuer(Some(&issuer_chain)).ocsp(&request, revoked, this_update, next_update, this_update);
+            ca.issuer(Some(&issuer_chain)).ocsp(&request, revoked, this_update, next_update, produced_at);
         let der = self.sign_revocation_data(&ca, unsigned)?;
         Ok(cache.insert(request, SignedResponse::new(der, now, inputs, revoked.as_slice())))
     }
 
-    /// Returns `None` if no CA has issued the certificate, or if its CA doesn't serve OCSP.
+    /// Finds the certificate that a request is about. Returns `None` if no CA has issued the certificate, or
+    /// if its CA doesn't serve OCSP.
     fn find_queried_certificate(&self, request: &OcspRequest, now: Timestamp) -> Option<QueriedCertificate> {
         let state = self.records.read();
         let ca_id = state.key_hashes.get(request.issuer_key_hash())?;
@@ -90,8 +92,10 @@ impl PrivateCa {
         }
         let certificate = Arc::clone(state.issued(ca_id).certificates.get(&request.serial()?)?);
 
-        // The request must name the CA certificate that issued the certificate, whose subject can differ from
-        // the CA's current one. For a placeholder the issuer is unknown, so any import up to its own matches.
+        // A CA's own certificates are numbered in the order of their import, and can have different subjects.
+        // The request must refer to the one that issued this certificate. A placeholder stands for a
+        // certificate that was lost in a restore. Its issuer is unknown, so all CA certificates up to its
+        // revocation are tried.
         let import = certificate.import?;
         let first_import = if certificate.is_placeholder() { 0 } else { import };
         let issuer_chain = (first_import..=import)
@@ -103,8 +107,8 @@ impl PrivateCa {
     }
 }
 
-/// Returns the HTTP response for a signed OCSP response. RFC 5019 section 6.2 forbids `no-cache` here, but
-/// `max-age=0` also makes a proxy show a revocation immediately.
+/// Returns the HTTP response for a signed OCSP response. Proxies must show a revocation immediately, but RFC
+/// 5019 section 6.2 forbids `no-cache` here, so the response uses `max-age=0` instead.
 fn successful_response(request: &HttpRequest<'_>, signed: &SignedResponse) -> HttpResponse {
     let mut response = signed.respond(request, CONTENT_TYPE);
     response.headers.extend([

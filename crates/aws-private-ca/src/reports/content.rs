@@ -45,24 +45,25 @@ pub(super) fn render(
 }
 
 fn row(arn: &AuthorityArn, report: &Report, certificate: &CertificateRecord) -> Result<Row, Exception> {
-    // A placeholder has no certificate, so the columns that describe the issuance stay empty.
-    let is_known = !certificate.is_placeholder();
-    let summary = if is_known { Some(Summary::of(&certificate.der.0)?) } else { None };
+    // A placeholder holds only the revocation of a certificate that was lost in a restore, so the columns
+    // that describe the issuance stay empty.
+    let has_certificate = !certificate.is_placeholder();
+    let summary = if has_certificate { Some(Summary::of(&certificate.der.0)?) } else { None };
     let revocation = certificate.revocation.filter(|revocation| revocation.number < report.revocations);
 
     Ok([
         Some(certificate.account.to_string()),
-        // No AWS service requests certificates here.
+        // `requestedByServicePrincipal` is always empty, because no AWS service calls Strongroom.
         None,
         Some(arn.certificate_arn(certificate.serial)),
         Some(certificate.serial.with_colons()),
         summary.as_ref().map(|summary| summary.subject.clone()),
         summary.as_ref().map(|summary| format_time(Timestamp::from_seconds(summary.not_before))),
         summary.as_ref().map(|summary| format_time(Timestamp::from_seconds(summary.not_after))),
-        if is_known { Some(format_time(certificate.issued)) } else { None },
+        if has_certificate { Some(format_time(certificate.issued)) } else { None },
         revocation.map(|revocation| format_time(revocation.time)),
         revocation.map(|revocation| revocation.reason.to_string()),
-        if is_known { Some(certificate.template.clone()) } else { None },
+        if has_certificate { Some(certificate.template.clone()) } else { None },
     ])
 }
 

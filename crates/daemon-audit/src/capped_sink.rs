@@ -13,14 +13,15 @@ const MAX_RECORDS: usize = 5000;
 /// A sink that discards events after [`MAX_RECORDS`] records, or after the first write error.
 pub(crate) struct CappedSink {
     inner: Arc<dyn AuditSink>,
-    written: AtomicUsize,
+    /// The number of events so far. A write error sets it to [`MAX_RECORDS`], which ends the log.
+    event_count: AtomicUsize,
     /// Whether a fault plan simulates a full disk. Unlike a real full disk, the fault must make calls fail.
     is_disk_full: Arc<AtomicBool>,
 }
 
 impl CappedSink {
     pub(crate) fn new(inner: Arc<dyn AuditSink>, is_disk_full: Arc<AtomicBool>) -> Self {
-        Self { inner, written: AtomicUsize::new(0), is_disk_full }
+        Self { inner, event_count: AtomicUsize::new(0), is_disk_full }
     }
 }
 
@@ -30,15 +31,15 @@ impl AuditSink for CappedSink {
     }
 
     fn write(&self, events: &[Event]) -> Result<()> {
-        let written_before = self.written.fetch_add(events.len(), Ordering::Relaxed);
-        if written_before >= MAX_RECORDS {
+        let previous_count = self.event_count.fetch_add(events.len(), Ordering::Relaxed);
+        if previous_count >= MAX_RECORDS {
             return Ok(());
         }
 
         if let Err(error) = self.inner.write(events) {
-            self.written.store(MAX_RECORDS, Ordering::Relaxed);
+            self.event_count.store(MAX_RECORDS, Ordering::Relaxed);
             tracing::warn!("the node's audit log ends here: {error}");
-        } else if written_before + events.len() >= MAX_RECORDS {
+        } else if previous_count + events.len() >= MAX_RECORDS {
             tracing::warn!("the node's audit log ends here, with {MAX_RECORDS} records");
         }
         Ok(())

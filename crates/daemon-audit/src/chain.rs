@@ -1,9 +1,11 @@
-//! Chains and authenticates the records of a stream.
+//! Chains and authenticates the records of a stream, which is one node's audit log.
 //!
-//! The line of a record is `{...,"previous":"HASH","mac":"MAC"}`. `HASH` is the SHA-256 of the previous line,
-//! or zeros in the first record. `MAC` is the HMAC-SHA-256 (FIPS 198-1) of everything before `,"mac"`. The
-//! head is a line with a MAC, too. Records and heads use different domain separators in their MACs, so a head
-//! can't be passed off as a record.
+//! Each record is a line of the form `{...,"previous":"HASH","mac":"MAC"}`. `HASH` is the SHA-256 of the
+//! previous line, or zeros in the first record. `MAC` is the HMAC-SHA-256 (FIPS 198-1) of a domain separator
+//! and everything before `,"mac"`.
+//!
+//! A stream's [`Head`] identifies its last record, and is also a line with a MAC. Records and heads use
+//! different domain separators, so a head can't be passed off as a record.
 
 use serde::{Deserialize, Serialize};
 use strongroom_crypto::seal::SealingKey;
@@ -19,11 +21,14 @@ pub(super) type Hash = [u8; 32];
 /// The value of `previous` in the first record of a stream.
 pub(super) const INITIAL_HASH: Hash = [0; 32];
 
-/// The sequence number in the head of a stream without records.
+/// The placeholder that a stored head has instead of a sequence number while its stream is empty.
 const NO_RECORDS: u64 = u64::MAX;
-const MAC_FIELD: &str = ",\"mac\":\"";
+/// The text that precedes the MAC in a line.
+const MAC_PREFIX: &str = ",\"mac\":\"";
 const RECORD_DOMAIN: &[u8] = b"strongroom audit record\0";
 const HEAD_DOMAIN: &[u8] = b"strongroom audit head\0";
+/// The initial capacity of the buffer for a line, in bytes.
+const LINE_CAPACITY: usize = 1000;
 
 /// The key that authenticates the audit logs of a home directory.
 #[derive(Clone)]
@@ -52,8 +57,8 @@ struct HeadLine {
 
 impl ChainKey {
     /// Derives the key from the root key of the home directory.
-    pub fn derive(root: &SealingKey) -> Self {
-        Self(root.derive("audit log").to_bytes())
+    pub fn derive(root_key: &SealingKey) -> Self {
+        Self(root_key.derive("audit log").to_bytes())
     }
 
     /// Creates a key from the result of [`Self::into_bytes`].
@@ -61,7 +66,8 @@ impl ChainKey {
         Self(bytes)
     }
 
-    /// Returns the raw key, which the daemon passes to its owner's `strongroom audit verify`.
+    /// Returns the raw key. The daemon sends it to `strongroom audit verify` when its owner runs that
+    /// command.
     pub fn into_bytes(self) -> Blob {
         self.0
     }
@@ -106,16 +112,17 @@ impl ChainKey {
         Some(Head { hsm, sequence, hash: parse_hash(&hash)? })
     }
 
-    /// Builds a line that ends with its MAC. `write` must append a JSON object without the closing brace.
-    fn seal_line(&self, domain: &[u8], write: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
-        let mut line = Vec::with_capacity(1000);
+    /// Builds a line that ends with its MAC. `write_json` must append a JSON object without the closing
+    /// brace.
+    fn seal_line(&self, domain: &[u8], write_json: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+        let mut line = Vec::with_capacity(LINE_CAPACITY);
         line.extend_from_slice(domain);
-        write(&mut line);
+        write_json(&mut line);
         let mac = self.mac(&[&line]);
 
-        // The MAC covers the domain separator, but the stored line doesn't contain it.
+        // Remove the domain separator, which is only an input of the MAC and isn't stored.
         line.drain(..domain.len());
-        line.extend_from_slice(MAC_FIELD.as_bytes());
+        line.extend_from_slice(MAC_PREFIX.as_bytes());
         line.extend_from_slice(mac.as_bytes());
         line.extend_from_slice(b"\"}");
         line
@@ -124,7 +131,7 @@ impl ChainKey {
     /// Checks the MAC of a line, and returns the line's JSON object without the member `mac`.
     fn open_line(&self, domain: &[u8], line: &[u8]) -> Option<String> {
         let text = str::from_utf8(line).ok()?;
-        let (content, rest) = text.rsplit_once(MAC_FIELD)?;
+        let (content, rest) = text.rsplit_once(MAC_PREFIX)?;
         let stored_mac = rest.strip_suffix("\"}")?;
 
         // The comparison needn't take constant time: every user who can run it can also read the key.
@@ -165,7 +172,7 @@ fn parse_sequence(text: &str) -> Option<u64> {
 
 /// Parses a hash from lowercase hexadecimal digits.
 pub(super) fn parse_hash(text: &str) -> Option<Hash> {
-    // Each hash has only one valid spelling, so that verification detects every changed byte.
+    // Reject uppercase digits. If a hash had two valid spellings, a changed byte could go undetected.
     if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
         return None;
     }

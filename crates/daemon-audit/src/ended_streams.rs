@@ -1,4 +1,5 @@
-//! Retires and deletes streams that have ended, because their node was removed or their cluster was deleted.
+//! Moves aside and deletes the audit logs (streams) that have ended. A stream ends when its node is removed
+//! or its cluster is deleted.
 
 use std::path::Path;
 use std::{fs, io};
@@ -15,8 +16,8 @@ use super::record::Record;
 /// The name of a stream's directory while the stream is being deleted.
 const EXPIRED_DIRECTORY: &str = "expired";
 
-/// Makes way for a new node that has the cluster name and the node number of a deleted one, by moving the old
-/// stream to `audit/CLUSTER.deleted-N/`. Does nothing unless the old stream has ended.
+/// Moves an ended stream to `audit/CLUSTER.deleted-N/`, so that a new node with the same cluster name and
+/// node number starts a new stream. Does nothing if the stream hasn't ended.
 pub(super) fn retire(home: &Home, cluster: &str, node: NodeId, key: &ChainKey) -> Result<(), HomeError> {
     let dir = home.audit_of_node(cluster, node);
     if final_record(&dir, key).is_none() {
@@ -40,6 +41,7 @@ pub(super) fn final_record(dir: &Path, key: &ChainKey) -> Option<Record> {
 
     let mut newest_first = content.rsplit(|byte| *byte == b'\n').filter_map(|line| key.open(line));
     let last = newest_first.next()?;
+    // Further records can follow the end marker, so search the whole file for it.
     let has_ended = is_end_marker(&last) || newest_first.any(|record| is_end_marker(&record));
     if has_ended { Some(last) } else { None }
 }
@@ -56,7 +58,8 @@ pub(super) fn remove(dir: &Path) -> io::Result<()> {
     remove_tree(&expired)
 }
 
-/// Deletes the leftovers of an interrupted [`remove`], and then the cluster's directory if it's empty.
+/// Deletes the leftovers of an interrupted [`remove`], and then the cluster's directory if it's empty. Errors
+/// are ignored, because usually there are no leftovers and the directory isn't empty.
 pub(super) fn clean_up(cluster_dir: &Path) {
     let _ = remove_tree(&cluster_dir.join(EXPIRED_DIRECTORY));
     let _ = fs::remove_dir(cluster_dir);

@@ -1,4 +1,5 @@
-//! Lists and reads the files of audit streams.
+//! Lists and reads the files of audit streams. A stream is one node's log: a directory with numbered files of
+//! records, and the file `head`, which identifies the last record.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -43,8 +44,8 @@ impl Stream {
         format!("-{}", self.node.0)
     }
 
-    /// Returns the stream's name according to its head, or else its first authentic record. Returns `None` if
-    /// neither the head nor any record is authentic.
+    /// Returns the stream's name, which is stored in the member `hsm`. Takes it from the head if the head is
+    /// authentic, and otherwise from the first authentic record. Returns `None` if neither exists.
     pub fn hsm(&self, key: &ChainKey) -> Option<String> {
         if let Some(line) = &self.head
             && let Some(head) = key.open_head(line)
@@ -62,7 +63,8 @@ impl Stream {
 
         let mut export = Vec::new();
         for (.., line) in self.lines() {
-            // A running daemon may have appended records since the head was read.
+            // Skip records that a running daemon appended after the head was read, so that the export ends
+            // with the record that its head identifies.
             if let Some(head_sequence) = head_sequence
                 && let Some(record) = str::from_utf8(line).ok().and_then(parse_unverified)
                 && record.sequence > head_sequence
@@ -90,8 +92,20 @@ impl Stream {
 #[derive(Debug)]
 pub struct Tail {
     dir: PathBuf,
-    /// The number of the current file and the offset of its next line; `None` until a file has been read.
-    position: Option<(u32, u64)>,
+    /// The position of the next unread line; `None` until a file has been read.
+    position: Option<Position>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Position {
+    file_number: u32,
+    offset: u64,
+}
+
+impl Position {
+    const fn start_of(file_number: u32) -> Self {
+        Self { file_number, offset: 0 }
+    }
 }
 
 impl Tail {
@@ -100,7 +114,7 @@ impl Tail {
         Self { dir: home.audit_of_node(cluster, node), position: None }
     }
 
-    /// Returns the complete lines that follow those of the previous call, from at most one file. The result
+    /// Returns the complete lines that the previous calls haven't returned, from at most one file. The result
     /// is empty if there are no new lines.
     ///
     /// # Errors
@@ -109,40 +123,41 @@ impl Tail {
     pub fn next_lines(&mut self) -> Result<Vec<Vec<u8>>, HomeError> {
         loop {
             let numbers = file_numbers(&self.dir)?;
-            let start_of_stream = numbers.first().map(|first| (*first, 0));
-            let Some((number, offset)) = self.position.or(start_of_stream) else {
+            let start_of_stream = numbers.first().copied().map(Position::start_of);
+            let Some(Position { file_number, offset }) = self.position.or(start_of_stream) else {
                 return Ok(Vec::new());
             };
 
-            // If the file has expired or was removed, the stream continues in a later file.
-            let content = read_if_exists(&file_path(&self.dir, number))?.unwrap_or_default();
+            // Treat an expired or removed file as empty, so that the loop moves on to the next file.
+            let content = read_if_exists(&file_path(&self.dir, file_number))?.unwrap_or_default();
             let unread = content.get(usize::try_from(offset).unwrap_or(usize::MAX)..).unwrap_or_default();
             let complete = complete_lines(unread);
-            self.position = Some((number, offset + complete.len() as u64));
+            self.position = Some(Position { file_number, offset: offset + complete.len() as u64 });
             if !complete.is_empty() {
                 return Ok(split_lines(complete).map(<[u8]>::to_vec).collect());
             }
 
-            match numbers.iter().find(|next| **next > number) {
-                Some(next) => self.position = Some((*next, 0)),
+            match numbers.iter().find(|next| **next > file_number) {
+                Some(next) => self.position = Some(Position::start_of(*next)),
                 None => return Ok(Vec::new()),
             }
         }
     }
 }
 
-/// Returns the sorted names of all clusters that have streams. The result includes clusters of the home
-/// directory whose streams are missing.
+/// Returns the sorted names of all clusters that have streams or should have them. A cluster in the home
+/// directory is included even if its streams are missing.
 ///
 /// # Errors
 ///
 /// [`HomeError::Io`] if a directory can't be read.
 pub fn clusters(home: &Home) -> Result<Vec<String>, HomeError> {
     let mut clusters = entry_names_if_exists(&home.audit())?;
-    // The audit directory can be a separate file system, which contains other files, too.
+    // Skip entries that aren't clusters. They can exist if the audit directory is a separate file system.
     clusters.retain(|name| name != "lost+found" && home.audit_of(name).is_dir());
 
-    // Every cluster that has served has a commit marker. An interrupted creation leaves no marker.
+    // Add each cluster that has a commit marker (`NAME.witness`), and so must have logs. A cluster has that
+    // file once it has served requests, but not if its creation was interrupted.
     let store_files = entry_names_if_exists(&home.clusters())?;
     let with_marker = store_files.iter().filter_map(|name| name.strip_suffix(".witness"));
     clusters.extend(with_marker.map(str::to_owned));
@@ -167,8 +182,8 @@ pub fn streams(home: &Home, cluster: &str, node: Option<NodeId>) -> Result<Vec<S
     Ok(streams)
 }
 
-/// Returns a cluster's nodes that have streams, in ascending order. If `node` is given, returns only that
-/// node.
+/// Returns the nodes of a cluster that have streams, in ascending order. If `node` is given, returns only
+/// that node.
 ///
 /// # Errors
 ///

@@ -1,5 +1,5 @@
-//! Schedules the writing of heads. A head is written shortly after its records, so that one write covers many
-//! records.
+//! Schedules updates of the head files, each of which identifies the last record of an audit log. A head is
+//! updated shortly after records are appended, so that one update covers many records.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -22,7 +22,8 @@ impl HeadSyncer {
     /// Schedules a sync after [`SYNC_DELAY`]. If a sync is already scheduled, this takes no lock.
     pub(crate) fn schedule(&self) {
         if !self.is_scheduled.swap(true, Ordering::AcqRel) {
-            // The lock keeps the notification from falling between the check and the wait in `run`.
+            // Take the lock before notifying. Otherwise `run` could miss the notification, after it has
+            // checked `is_scheduled` and before it waits.
             let _guard = self.is_stopped.lock();
             self.changed.notify_all();
         }
@@ -34,7 +35,7 @@ impl HeadSyncer {
         self.changed.notify_all();
     }
 
-    /// Calls `sync` whenever a scheduled sync is due, until [`Self::stop`] is called.
+    /// Calls `sync` after each [`Self::schedule`], with a delay. Returns once [`Self::stop`] is called.
     pub(crate) fn run(&self, sync: impl Fn()) {
         let mut is_stopped = self.is_stopped.lock();
         while !*is_stopped {

@@ -1,4 +1,4 @@
-//! Stores audit logs: one stream of records for each node, chained and authenticated.
+//! Stores audit logs. Each node's log is a *stream* of records that are chained and authenticated.
 //!
 //! A stream is the directory `audit/CLUSTER/NODE/` in the home directory. It contains numbered files with one
 //! [`Record`] per line, as JSON, and the file `head`, which identifies the last record. Each record contains
@@ -32,8 +32,8 @@ pub use record::{Record, parse_unverified};
 pub use strongroom_node::audit::OwnerAction;
 pub use verify::{Anchor, Finding, Report, verify, verify_export};
 
-/// The size in bytes at which a stream continues in a new file. A file's last group of records can exceed
-/// this size.
+/// The file size in bytes at which a stream continues in a new file. The size is checked between writes, so
+/// the last write can take a file beyond it.
 pub const MAX_FILE_SIZE: u64 = 4 * 1024 * 1024;
 
 /// The maximum number of files in a stream, 4 TiB in total. At this limit, the node rejects operations that

@@ -1,7 +1,7 @@
 //! Serializes an event directly to the JSON of a [`Record`](super::Record), without building that struct.
 //!
-//! Each new session key causes two records. Allocating their many small strings would take longer than
-//! generating the key.
+//! Each new session key causes two records. Building them as structs would allocate many small strings, which
+//! would take longer than generating the key.
 
 use std::fmt::Arguments;
 use std::io::Write;
@@ -18,11 +18,18 @@ const VERSION: &str = "1.0";
 /// The initial capacity of a [`Description`] in bytes, which is enough for nearly every event.
 const DESCRIPTION_CAPACITY: usize = 384;
 
-/// The JSON members of a record that depend only on its event, each preceded by a comma. A node serializes
-/// these members before it locks the stream.
+/// The user ID of the first officer, `admin`.
+const FIRST_OFFICER_ID: u32 = 1;
+const APPLIANCE_USER_ID: u32 = 2;
+/// The lowest ID that is derived from a user's role and name.
+const MIN_DERIVED_USER_ID: u32 = 3;
+
+/// The JSON members of a record that depend only on its event, each preceded by a comma. They don't depend on
+/// the record's position, so a node can serialize them before it locks its log.
 pub(super) struct Description(Vec<u8>);
 
-/// The members of a record that place it in its stream. [`Record`](super::Record) describes each of them.
+/// The members of a record that state its position in the node's log. [`Record`](super::Record) describes
+/// each of them.
 pub(super) struct RecordPosition<'a> {
     pub(super) hsm: &'a str,
     pub(super) time_usecs: u64,
@@ -55,9 +62,9 @@ impl Description {
             let (type_name, type_number) = user_type(*role);
             members.add_unescaped("user_type", format_args!("{type_name} ({type_number})"));
         }
-        if let Some((secret, public)) = keys {
-            members.add("secret_key_handle", secret);
-            members.add("public_key_handle", public);
+        if let Some((secret_handle, public_handle)) = keys {
+            members.add("secret_key_handle", secret_handle);
+            members.add("public_key_handle", public_handle);
         }
         if let Some(note) = note {
             members.add("note", note);
@@ -114,12 +121,12 @@ impl MemberWriter<'_> {
 /// creation, but that would require Strongroom's nodes to agree on a counter.
 fn user_id(role: Role, name: &UserName) -> u32 {
     match (role, name.as_str()) {
-        (Role::Admin | Role::UnactivatedAdmin, "admin") => 1,
-        (Role::Appliance, _) => 2,
+        (Role::Admin | Role::UnactivatedAdmin, "admin") => FIRST_OFFICER_ID,
+        (Role::Appliance, _) => APPLIANCE_USER_ID,
         (_, name) => {
             let qualified_name = [role.name(), "/", name].concat();
             let digest = digest::digest(HashAlgorithm::Sha256, &[qualified_name.as_bytes()]);
-            3 + u32::from_be_bytes([0, digest[0], digest[1], digest[2]])
+            MIN_DERIVED_USER_ID + u32::from_be_bytes([0, digest[0], digest[1], digest[2]])
         }
     }
 }

@@ -1,4 +1,7 @@
-//! The daemon's set of open audit streams, one for each node.
+//! The daemon's open audit logs, one for each node.
+//!
+//! A log is also called a *stream*. Its *sink* appends the records, and its *head* is the file that
+//! identifies the last record.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -24,9 +27,9 @@ use super::head_syncer::HeadSyncer;
 use super::sink::{FileSink, Found, write_error};
 use super::{ended_streams, files, retention};
 
-/// The highest revision at which a cluster counts as new. A new cluster may have no logs, because the daemon
-/// can be killed before it writes any. The cluster's creation and two starts already reach this revision, so
-/// the missing logs can't have contained other events.
+/// The highest revision at which a cluster counts as new. Missing logs aren't reported for a new cluster,
+/// because the daemon can be killed before it writes any. Creating a cluster and starting it twice already
+/// reaches this revision, so the missing logs can't have contained other events.
 const MAX_NEW_CLUSTER_REVISION: u64 = 3;
 
 /// The open streams, by cluster name and node.
@@ -64,7 +67,7 @@ pub struct LogProblem {
 
 impl Logs {
     /// Creates an empty set of logs, and starts the thread that writes their heads.
-    pub fn new(home: &Home, root: &SealingKey) -> Result<Self, HomeError> {
+    pub fn new(home: &Home, root_key: &SealingKey) -> Result<Self, HomeError> {
         let handle =
             open_directory(home.path()).map_err(|error| HomeError::io("open", home.path(), error))?;
 
@@ -76,7 +79,7 @@ impl Logs {
         Ok(Self {
             home: home.clone(),
             opened_home: Arc::new((home.path().to_owned(), handle)),
-            key: Mutex::new(ChainKey::derive(root)),
+            key: Mutex::new(ChainKey::derive(root_key)),
             sinks,
             syncer,
             is_disk_full: Arc::default(),
@@ -91,16 +94,16 @@ impl Logs {
     }
 
     /// Caps the logs of all nodes that are attached after this call. A capped log discards further events
-    /// once it's long or can't be written.
+    /// once it has reached its maximum length, or after a write error.
     pub fn cap(&self) {
         self.is_capped.store(true, Ordering::Relaxed);
     }
 
     /// Closes all logs, and authenticates future logs with another root key. The caller must have moved the
     /// existing files away.
-    pub fn switch_root_keys(&self, root: &SealingKey) {
+    pub fn switch_root_keys(&self, root_key: &SealingKey) {
         self.sinks.lock().clear();
-        *self.key.lock() = ChainKey::derive(root);
+        *self.key.lock() = ChainKey::derive(root_key);
     }
 
     /// Writes all pending events, and brings the head of each stream up to date.
@@ -115,7 +118,7 @@ impl Logs {
         let stream_id = (cluster.to_owned(), node.id());
         let mut sinks = self.sinks.lock();
 
-        // The stream of a restarted node is still open.
+        // If the node was only restarted, its stream is still open, so reuse the sink.
         if let Some(sink) = sinks.get(&stream_id) {
             sink.set_reboot_counter(node.boot());
             return node
@@ -137,6 +140,7 @@ impl Logs {
             sink.write(&[damage]).map_err(|error| write_error(&dir, error))?;
         }
 
+        // An empty stream starts with records that describe how the node was created.
         let beginning = if found == Found::Records {
             None
         } else if is_new_cluster && !is_added && node.id() == NodeId(0) {
@@ -152,11 +156,14 @@ impl Logs {
     }
 
     fn open_sink(&self, dir: &Path, node: &Node) -> Result<(Arc<FileSink>, Found), HomeError> {
-        let hsm = format!("{}-{}", strongroom_model::split_serial(node.serial()).1, node.id().0);
+        let (_, hsm_serial) = strongroom_model::split_serial(node.serial());
+        let hsm = format!("{hsm_serial}-{}", node.id().0);
         let (sink, found) = FileSink::open(dir, &hsm, &self.key.lock(), node.boot(), now_usecs)?;
 
-        let sink =
-            sink.in_home(&self.opened_home).with_syncer(&self.syncer).with_disk_flag(&self.is_disk_full);
+        let sink = sink
+            .with_home(&self.opened_home)
+            .with_syncer(&self.syncer)
+            .with_disk_full_flag(&self.is_disk_full);
         Ok((Arc::new(sink), found))
     }
 
@@ -179,8 +186,8 @@ impl Logs {
         }
     }
 
-    /// Closes the logs of a removed cluster. Pass `delete_files` if the cluster never served and its logs are
-    /// new, so that a later cluster with the same name doesn't continue those logs.
+    /// Closes the logs of a removed cluster. Set `delete_files` if the cluster never served requests and its
+    /// logs are new. A later cluster with the same name would otherwise continue those logs.
     pub fn remove_cluster(&self, cluster: &str, delete_files: bool) {
         self.sinks.lock().retain(|(name, _), _| name != cluster);
         if !delete_files {
@@ -202,7 +209,8 @@ impl Logs {
     }
 
     /// Records an action of the daemon's owner in the daemon's log, and in the audit log of each of the
-    /// cluster's nodes on this machine. A log that fails keeps the event, and writes it as soon as possible.
+    /// cluster's nodes on this machine. If an audit log can't be written, the event stays in memory, and is
+    /// written as soon as possible.
     pub fn record_owner(&self, cluster: &str, action: &OwnerAction) -> strongroom_model::Result<()> {
         match action {
             OwnerAction::ResetPassword { .. } => tracing::warn!("cluster {cluster}: {action}"),
@@ -234,10 +242,11 @@ impl Logs {
 
     /// Deletes a cluster's streams that ended more than `retention_days` ago.
     fn expire_ended_streams(&self, cluster: &str, retention_days: u32, now: u64) {
-        // Holding the lock keeps a new node from opening a directory that is about to be deleted.
+        // Hold the lock throughout, so that a new node can't open a directory that is about to be deleted.
         let sinks = self.sinks.lock();
 
         for node in files::nodes(&self.home, cluster, None).unwrap_or_default() {
+            // An open stream is still in use, even if it contains an end marker.
             if sinks.contains_key(&(cluster.to_owned(), node)) {
                 continue;
             }
@@ -265,9 +274,9 @@ impl Logs {
 
     fn problem(&self, cluster: String, node: NodeId, sink: &FileSink) -> Option<LogProblem> {
         // Check for damage first, because recording newly found damage can cause a write error.
-        let damage = sink.damage();
+        let damage = sink.check_for_damage();
 
-        if let Some(error) = sink.write_failure() {
+        if let Some(error) = sink.check_for_write_error() {
             let dir = self.home.audit_of_node(&cluster, node);
             let what = format!("{} can't be written: {error}", dir.display());
             let advice = "Free some space, or give the daemon's user write access. The node then continues.";
@@ -283,7 +292,8 @@ impl Logs {
         Some(LogProblem { cluster, node, is_unwritable: false, what, advice })
     }
 
-    /// Brings all heads up to date, and returns the last record of each stream.
+    /// Brings all heads up to date, and returns the sequence number and the hash of each stream's last
+    /// record.
     pub fn heads(&self) -> Vec<AuditHead> {
         self.sync();
 

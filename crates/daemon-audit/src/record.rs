@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// An event with the fields of AWS CloudHSM's audit logs, in their order.
+/// An event, with the same fields as in AWS CloudHSM's audit logs, and in the same order.
 ///
 /// Adding a member changes the stored format, even if the member is an `Option`. Because of
 /// `deny_unknown_fields`, earlier versions couldn't parse such a record, and would report the log as altered.
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Record {
-    /// The name of the stream: the cluster's serial number, a dash, and the node's number.
+    /// The name of the node's log (its *stream*): the cluster's serial number, a dash, and the node's number.
     pub hsm: String,
     /// The time, in microseconds since 1970.
     pub time_usecs: u64,
@@ -19,7 +19,7 @@ pub struct Record {
     pub version: String,
     /// The number of the record in its stream, starting at 0.
     pub sequence: u64,
-    /// The number of earlier starts of the node.
+    /// How many times the node had been started before.
     pub reboot_counter: u64,
     /// The command type with its number, such as `CN_MGMT_CMD (0x0)`.
     pub command_type: String,
@@ -33,7 +33,7 @@ pub struct Record {
     /// field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session_user: Option<String>,
-    /// The number of the client. A node numbers its clients anew after each start.
+    /// The number that identifies the client. The numbering starts over each time the node starts.
     pub session_handle: u32,
     /// The result, such as `0:HSM Return: SUCCESS`.
     pub response: String,
@@ -45,10 +45,10 @@ pub struct Record {
     /// The type of the user that the event is about, such as `CN_CRYPTO_USER (1)`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_type: Option<String>,
-    /// The private or secret key that the event is about; 0 for none.
+    /// The handle of the private or secret key that the event is about; 0 for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_key_handle: Option<u64>,
-    /// The public key that the event is about; 0 for none.
+    /// The handle of the public key that the event is about; 0 for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub public_key_handle: Option<u64>,
     /// Details that fit no other field, such as the address from which a login failed.
@@ -59,8 +59,8 @@ pub struct Record {
 }
 
 impl Record {
-    /// Returns whether this record reports that the daemon's owner reset a password. Readers of the log must
-    /// not overlook such a record.
+    /// Returns whether this record reports that the daemon's owner reset a password. Such a record should be
+    /// highlighted, so that readers of the log don't overlook it.
     pub fn is_password_reset(&self) -> bool {
         self.opcode_name() == strongroom_node::audit::opcode::RESET_PASSWORD.name
     }
@@ -74,6 +74,7 @@ impl Record {
 /// Parses a line for display, without checking its MAC. Returns `None` if the line isn't a record.
 pub fn parse_unverified(line: &str) -> Option<Record> {
     let mut fields: serde_json::Map<String, serde_json::Value> = serde_json::from_str(line).ok()?;
+    // `Record` has no field for the MAC, and rejects unknown fields.
     fields.remove("mac")?;
     serde_json::from_value(fields.into()).ok()
 }

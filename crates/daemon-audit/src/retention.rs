@@ -1,8 +1,8 @@
 //! Decides when records expire, and defines the record that declares their expiry.
 //!
-//! A stream may start after its first records only if it contains an expiry record. That record is chained
-//! and authenticated like any other, so only the daemon can declare records expired, and an export includes
-//! the proof.
+//! Verification accepts that the oldest records of a log (a *stream*) are missing only if the stream contains
+//! an expiry record that covers them. That record is chained and authenticated like any other, so only the
+//! daemon can declare records expired, and an export includes the proof.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,13 +22,13 @@ pub(super) fn has_expired(record: &Record, retention_days: u32, now: u64) -> boo
 /// The `note` of an `SR_LOG_EXPIRED` record, such as `records before 0x1f expired, with retention_days = 30`.
 ///
 /// The text reads like a message, but **it's a stored format**. A record has no other member for the sequence
-/// number, so every version's verification parses that number out of the note. If the text changed, existing
-/// logs or other versions would report expired records as missing.
+/// number, so the verification in every Strongroom version parses that number out of the note. If the text
+/// changed, expired records would be reported as missing, in existing logs or by other versions.
 #[derive(Debug)]
 pub(super) struct ExpiryNote {
     /// The sequence number of the first record that hasn't expired.
     pub(super) first_kept: u64,
-    /// The retention that was configured at the time. Verification doesn't depend on it.
+    /// The retention period that was configured when the records expired. Verification ignores it.
     pub(super) retention_days: u32,
 }
 
@@ -59,8 +59,8 @@ impl fmt::Display for ExpiryNote {
     }
 }
 
-/// The expiries that authentic records declare: for each stream name, the first sequence number that was
-/// kept.
+/// Maps each stream's name to the first sequence number that hasn't expired, according to the stream's
+/// authentic expiry records.
 pub(super) struct Expiries(BTreeMap<String, u64>);
 
 impl Expiries {
@@ -74,8 +74,8 @@ impl Expiries {
         Self(by_stream)
     }
 
-    /// Returns the sequence number of the first record that the stream `hsm` must contain. That is `from`,
-    /// unless later records have expired, too.
+    /// Returns the sequence number of the first record that the stream named `hsm` must contain: `from`, or
+    /// the first record that hasn't expired, whichever is later.
     pub(super) fn first_required(&self, hsm: &str, from: u64) -> u64 {
         self.0.get(hsm).map_or(from, |first_kept| from.max(*first_kept))
     }
@@ -83,7 +83,7 @@ impl Expiries {
 
 /// Returns the stream name and its first kept sequence number, if `line` is an authentic expiry record.
 fn open_expiry_record(key: &ChainKey, line: &[u8]) -> Option<(String, u64)> {
-    // Searching the text first avoids computing the MAC of every other line.
+    // Search for the opcode's name first, which avoids computing the MACs of all the other lines.
     let opcode_name = opcode::LOG_EXPIRED.name;
     if !str::from_utf8(line).ok()?.contains(opcode_name) {
         return None;

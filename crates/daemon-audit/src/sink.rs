@@ -1,4 +1,8 @@
-//! Appends a node's events to the files of its audit stream.
+//! Appends a node's events to the files of its audit log, which is called a *stream*.
+//!
+//! Events are queued as *pending*, and are written in *groups* of up to [`MAX_GROUP`] records. The *head* is
+//! a separate file that identifies the last record. Disk space is reserved in advance, so that a node can
+//! reject a request before it takes effect if its record wouldn't fit.
 
 mod damage;
 mod end;
@@ -28,7 +32,7 @@ use super::verify::Anchor;
 use super::{MAX_FILE_SIZE, MAX_FILES, MAX_GROUP, MAX_PENDING};
 
 /// The minimum number of bytes that stay reserved in the open file for the records of requests in progress.
-const MIN_RESERVED: u64 = 256 * 1024;
+const MIN_RESERVED_SIZE: u64 = 256 * 1024;
 
 /// The writer of a node's stream.
 ///
@@ -37,7 +41,7 @@ const MIN_RESERVED: u64 = 256 * 1024;
 /// disk.
 pub(crate) struct FileSink {
     dir: PathBuf,
-    /// The name of the stream.
+    /// The name of the stream, which each record has in its member `hsm`.
     hsm: String,
     key: ChainKey,
     reboot_counter: AtomicU64,
@@ -50,7 +54,8 @@ pub(crate) struct FileSink {
     /// True if no events are pending and the file has enough reserved space. While this flag is set,
     /// `reserve` succeeds without locking `state`.
     is_ready: AtomicBool,
-    /// The home directory's path and open handle, to detect that the directory was moved or deleted.
+    /// The home directory's path and open handle. Comparing them shows whether the directory was moved or
+    /// deleted.
     home: Option<Arc<(PathBuf, File)>>,
     state: Mutex<State>,
 }
@@ -59,7 +64,7 @@ pub(crate) struct FileSink {
 struct State {
     /// The file to which records are appended.
     file: File,
-    /// The path and the inode of `file`, to detect that another program has removed or replaced the file.
+    /// The path and the inode of `file`. They show whether another program has removed or replaced the file.
     path: PathBuf,
     inode: u64,
     file_number: u32,
@@ -69,11 +74,12 @@ struct State {
     reserved_end: u64,
     /// True if a failed write may have left a partial record after `len`.
     is_torn: bool,
-    /// The error of the last attempt to write or to reserve space, if that attempt failed.
-    failure: Option<String>,
+    /// The error message of the last attempt to write or to reserve space, if that attempt failed.
+    last_error: Option<String>,
     next_sequence: u64,
     last_hash: Hash,
     head_file: File,
+    /// The number of records that were appended after the head was last written.
     records_since_head: usize,
     /// The events that haven't been written yet, each with its time in microseconds.
     pending: Vec<(u64, Description)>,
@@ -133,13 +139,13 @@ impl FileSink {
     }
 
     /// Sets the flag with which a fault plan simulates a full disk.
-    pub(crate) fn with_disk_flag(self, is_disk_full: &Arc<AtomicBool>) -> Self {
+    pub(crate) fn with_disk_full_flag(self, is_disk_full: &Arc<AtomicBool>) -> Self {
         Self { is_disk_full: Arc::clone(is_disk_full), ..self }
     }
 
     /// Sets the home directory. Once that directory is moved or deleted, the sink stops repairing and
     /// expiring files, because the old path may belong to another daemon.
-    pub(crate) fn in_home(self, home: &Arc<(PathBuf, File)>) -> Self {
+    pub(crate) fn with_home(self, home: &Arc<(PathBuf, File)>) -> Self {
         Self { home: Some(Arc::clone(home)), ..self }
     }
 
@@ -183,7 +189,8 @@ impl FileSink {
         Ok(())
     }
 
-    /// Reopens the current file as read-only if `broken` is true, so that writes fail, and else as writable.
+    /// Makes writes fail if `broken` is true, by reopening the current file as read-only. Otherwise makes the
+    /// file writable again.
     #[cfg(test)]
     pub(super) fn break_for_test(&self, broken: bool) {
         let mut state = self.state.lock();
@@ -218,7 +225,8 @@ impl FileSink {
             self.rotate_if_damaged(state)?;
             self.rotate_if_full(state)?;
 
-            // Verification rejects a head that is more than `MAX_GROUP` records behind.
+            // Update the head first if this group would leave it more than `MAX_GROUP` records behind, which
+            // verification would report as tampering.
             let count = state.pending.len().min(MAX_GROUP);
             if state.records_since_head + count > MAX_GROUP {
                 self.write_head(state)?;
@@ -293,8 +301,8 @@ impl FileSink {
         let path = files::file_path(&self.dir, number);
         let file = open_private(&path, IfExists::Append)?;
 
-        // Truncating releases the old file's unused reserved space. If another program has changed the file's
-        // length, the file is evidence of tampering, and must stay as it is.
+        // Truncate the old file to release its unused reserved space. Skip that if another program has
+        // changed the file's length, because the file is then evidence of tampering.
         if state.is_torn || state.file.metadata()?.len() == state.len {
             truncate(&state.file, state.len)?;
         }
@@ -325,7 +333,7 @@ impl FileSink {
     }
 
     /// Converts an I/O error to the error with which the node rejects a request that needs a record.
-    fn rejection(&self, error: &io::Error) -> Error {
+    fn rejection_error(&self, error: &io::Error) -> Error {
         let dir = self.dir.display();
         if is_full(error) {
             let message = format!(
@@ -345,7 +353,7 @@ impl FileSink {
 impl AuditSink for FileSink {
     fn reserve(&self) -> Result<()> {
         if self.is_disk_full.load(Ordering::Relaxed) {
-            return Err(self.rejection(&io::ErrorKind::StorageFull.into()));
+            return Err(self.rejection_error(&io::ErrorKind::StorageFull.into()));
         }
         if self.is_ready.load(Ordering::Relaxed) {
             return Ok(());
@@ -353,11 +361,11 @@ impl AuditSink for FileSink {
 
         let mut state = self.state.lock();
         if let Err(error) = self.make_ready(&mut state) {
-            state.failure = Some(error.to_string());
-            return Err(self.rejection(&error));
+            state.last_error = Some(error.to_string());
+            return Err(self.rejection_error(&error));
         }
 
-        state.failure = None;
+        state.last_error = None;
         self.is_ready.store(true, Ordering::Relaxed);
         Ok(())
     }
@@ -369,14 +377,15 @@ impl AuditSink for FileSink {
         let mut state = self.state.lock();
         state.enqueue(now, descriptions);
         if let Err(error) = self.write_pending_and_report_drops(&mut state, now) {
-            state.failure = Some(error.to_string());
+            state.last_error = Some(error.to_string());
             self.is_ready.store(false, Ordering::Relaxed);
 
-            let Error { code, message, .. } = self.rejection(&error);
+            let Error { code, message, .. } = self.rejection_error(&error);
             let message = format!("this was done, but isn't in the audit log yet: {message}");
             return Err(Error::new(code, message));
         }
 
+        // Make the next `reserve` start a new file or reserve more space.
         if state.len >= MAX_FILE_SIZE || !state.has_reserved_space() {
             self.is_ready.store(false, Ordering::Relaxed);
         }
@@ -390,10 +399,11 @@ impl State {
         let path = files::file_path(dir, end.file_number);
         let file =
             open_private(&path, IfExists::Append).map_err(|error| HomeError::io("open", &path, error))?;
-        // A killed daemon can leave a partial record. Its request was never acknowledged, so it's discarded.
+        // Cut off any partial record that a killed daemon left behind. Its request was never acknowledged.
         truncate(&file, end.offset).map_err(|error| HomeError::io("shorten", &path, error))?;
 
         let head_path = dir.join(HEAD_FILE);
+        // After damage, keep the old head as evidence instead of overwriting it.
         if end.damage.is_some() && end.has_head_file {
             quarantine(&head_path).map_err(|error| HomeError::io("rename", &head_path, error))?;
         }
@@ -410,7 +420,7 @@ impl State {
             len: end.offset,
             reserved_end: 0,
             is_torn: false,
-            failure: None,
+            last_error: None,
             next_sequence: end.next_sequence,
             last_hash: end.last_hash,
             head_file,
@@ -441,6 +451,7 @@ impl State {
                 self.len += written as u64;
                 return Ok(());
             }
+            // A short write is treated as a full disk.
             Ok(_) => io::ErrorKind::StorageFull.into(),
             Err(error) => error,
         };
@@ -450,7 +461,7 @@ impl State {
     }
 
     const fn has_reserved_space(&self) -> bool {
-        self.len + MIN_RESERVED <= self.reserved_end
+        self.len + MIN_RESERVED_SIZE <= self.reserved_end
     }
 
     /// Reserves disk space for the next records, unless enough space is reserved already.
@@ -459,10 +470,10 @@ impl State {
             return Ok(());
         }
 
-        // If the file system can't reserve space, a full disk is detected only by the write. The request has
-        // taken effect by then, so the node can only report the error.
-        let is_supported = reserve(&self.file, &self.path, self.len, 2 * MIN_RESERVED)?;
-        self.reserved_end = if is_supported { self.len + 2 * MIN_RESERVED } else { u64::MAX };
+        // If the file system can't reserve space, treat the reservation as unlimited. A full disk is then
+        // detected only by the write, after the request has taken effect, so the node can only report it.
+        let is_supported = reserve(&self.file, &self.path, self.len, 2 * MIN_RESERVED_SIZE)?;
+        self.reserved_end = if is_supported { self.len + 2 * MIN_RESERVED_SIZE } else { u64::MAX };
         Ok(())
     }
 }

@@ -1,4 +1,7 @@
-//! Verifies that a stream hasn't changed since its node wrote it.
+//! Verifies that a node's audit log (its *stream*) hasn't changed since the node wrote it.
+//!
+//! Each record must have a valid MAC, the next sequence number, and the hash of the previous line. The stream
+//! must also reach the record that its [`Head`] identifies, and each record that an [`Anchor`] identifies.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +17,12 @@ use super::verify_error::VerifyError;
 
 /// The maximum number of problems that a report lists. Further problems are only counted.
 const MAX_PROBLEMS: usize = 1000;
-/// The file name in findings about an export.
+/// The text that findings in an export have instead of a file name.
 const EXPORT_FILE: &str = "the export";
+/// The line number of a finding that doesn't concern a particular line.
+const NO_LINE: usize = 0;
+/// The line number of a finding in the head file, which has only one line.
+const HEAD_LINE: usize = 1;
 
 /// A problem in a stream, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,7 +66,7 @@ pub struct Anchor {
 }
 
 /// Verifies a stream. Records before the sequence number `from` may be missing, and so may expired records.
-/// The stream must contain all `anchors`, and must have the name `hsm` if that is given.
+/// The stream must contain all `anchors`. If `hsm` is given, it must be the stream's name.
 pub fn verify(key: &ChainKey, stream: &Stream, hsm: Option<&str>, from: u64, anchors: &[Anchor]) -> Report {
     let name = hsm.map(str::to_owned).or_else(|| stream.hsm(key)).unwrap_or_default();
     let expiries = Expiries::collect(key, stream.lines().map(|(.., line)| line));
@@ -77,7 +84,8 @@ pub fn verify(key: &ChainKey, stream: &Stream, hsm: Option<&str>, from: u64, anc
     checker.finish()
 }
 
-/// Verifies each stream in an export against its head, like [`verify()`]. `anchors` is keyed by stream name.
+/// Verifies each stream in an export, which is the output of [`Stream::export`] for one or more streams. The
+/// checks are those of [`verify()`]. `anchors` is keyed by stream name.
 ///
 /// Returns a report for each stream. If some problems can't be attributed to a stream with records, they
 /// follow in a last report without a name.
@@ -103,8 +111,8 @@ pub fn verify_export(
             continue;
         }
 
-        // The stream name in a line is trusted only if the MAC is valid. The stream of an altered line
-        // reports a gap in its sequence numbers.
+        // A line with an invalid MAC isn't attributed to a stream, because its stream name can't be trusted.
+        // The affected stream's checker still finds a gap in the sequence numbers.
         let Some(Record { hsm, .. }) = key.open(line) else {
             unattributed.add_problem(EXPORT_FILE, line_number, VerifyError::Changed);
             continue;
@@ -119,13 +127,13 @@ pub fn verify_export(
         checker.check_line(EXPORT_FILE, line_number, line);
     }
 
-    // A stream whose records were all removed has no checker, so only its head reveals the removal.
+    // Report each head that has no records. Such a stream has no checker, which would detect their removal.
     for (hsm, head) in &heads {
         if !checkers.contains_key(hsm)
             && let Some(last) = head.sequence
         {
             let error = VerifyError::OnlyHead { hsm: hsm.clone(), first: from, last };
-            unattributed.add_problem(EXPORT_FILE, 0, error);
+            unattributed.add_problem(EXPORT_FILE, NO_LINE, error);
         }
     }
 
@@ -214,7 +222,7 @@ impl<'a> Checker<'a> {
         head: StoredHead,
         later_head: Option<Head>,
     ) -> Self {
-        // Only a stream that must be complete has a known first record.
+        // The first record's sequence number and previous hash are known only if no records may be missing.
         let (expected_sequence, previous_hash) =
             if from == 0 { (Some(0), Some(INITIAL_HASH)) } else { (None, None) };
 
@@ -238,7 +246,9 @@ impl<'a> Checker<'a> {
     /// records about earlier damage, so that a node doesn't report the same damage at each start.
     pub(super) fn for_newest_files(key: &'a ChainKey, hsm: &str, head: StoredHead) -> Self {
         let later_head = head.authentic().cloned();
-        Self { reports_earlier_damage: false, ..Self::new(key, hsm, u64::MAX, &[], head, later_head) }
+        // With the highest possible `from`, any number of earlier records may be missing.
+        let from = u64::MAX;
+        Self { reports_earlier_damage: false, ..Self::new(key, hsm, from, &[], head, later_head) }
     }
 
     /// Returns the sequence number and the hash of the last accepted record.
@@ -263,7 +273,7 @@ impl<'a> Checker<'a> {
         };
 
         let sequence = record.sequence;
-        if !self.match_name(&record.hsm) {
+        if !self.check_or_learn_name(&record.hsm) {
             return self.skip_line(file, line_number, VerifyError::OtherStream { sequence, hsm: record.hsm });
         }
         if self.expected_sequence.is_some_and(|expected| sequence < expected) {
@@ -343,22 +353,27 @@ impl<'a> Checker<'a> {
     pub(super) fn finish(mut self) -> Report {
         let last_sequence = self.last_record.map(|(sequence, _)| sequence);
         if let Err(error) = self.check_head(last_sequence) {
-            self.report.add_problem(HEAD_FILE, 1, error);
+            self.report.add_problem(HEAD_FILE, HEAD_LINE, error);
         }
 
-        // The daemon writes records before their head, but never more than `MAX_GROUP` records.
+        // The daemon never writes more than `MAX_GROUP` records before it updates the head. A head that lags
+        // further behind must be an old copy, so report it.
         if let Some(head) = &self.later_head
             && let Some(last) = last_sequence
         {
             let written = head.sequence.map_or(0, |sequence| sequence + 1);
             if last >= written.saturating_add(MAX_GROUP as u64) {
-                self.report.add_problem(HEAD_FILE, 1, VerifyError::OldHead { written, found: last + 1 });
+                self.report.add_problem(
+                    HEAD_FILE,
+                    HEAD_LINE,
+                    VerifyError::OldHead { written, found: last + 1 },
+                );
             }
         }
 
         for &Anchor { sequence, .. } in self.anchors {
             if last_sequence.is_none_or(|last| sequence > last) {
-                self.report.add_problem(HEAD_FILE, 0, VerifyError::KnownRecordMissing { sequence });
+                self.report.add_problem(HEAD_FILE, NO_LINE, VerifyError::KnownRecordMissing { sequence });
             }
         }
 
@@ -373,7 +388,7 @@ impl<'a> Checker<'a> {
             StoredHead::Corrupt => return Err(VerifyError::Changed),
             StoredHead::Authentic(head) => head.clone(),
         };
-        if !self.match_name(&head.hsm) {
+        if !self.check_or_learn_name(&head.hsm) {
             return Err(VerifyError::OtherHead { hsm: head.hsm });
         }
 
@@ -388,7 +403,7 @@ impl<'a> Checker<'a> {
 
     /// Returns whether `hsm` is this stream's name. If only the name's suffix was known so far, a matching
     /// `hsm` becomes the full name.
-    fn match_name(&mut self, hsm: &str) -> bool {
+    fn check_or_learn_name(&mut self, hsm: &str) -> bool {
         if hsm == self.report.hsm {
             return true;
         }

@@ -1,4 +1,5 @@
-//! The problems that the verification of a stream can find.
+//! The problems that verification can find in a *stream*, which is one node's audit log. The stream's *head*
+//! is the file that identifies its last record.
 
 /// A difference between a stream and what its node wrote. Records are identified by their sequence numbers.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -24,17 +25,20 @@ pub enum VerifyError {
     /// The node found its log corrupt at some earlier time, and wrote a record about the damage.
     #[error("record {sequence:#x} reports earlier damage: {note}")]
     EarlierDamage { sequence: u64, note: String },
-    /// The record's hash differs from the hash in the head or in an anchor.
+    /// The record's hash differs from the hash in the head or in an [`Anchor`](crate::Anchor).
     #[error("record {sequence:#x} differs from the one that was written")]
     KnownRecordDiffers { sequence: u64 },
     /// An anchor identifies a record beyond the end of the stream.
     #[error("record {sequence:#x} was written, but is missing")]
     KnownRecordMissing { sequence: u64 },
+    /// The head file is missing.
     #[error("it's missing, so it isn't known where the stream ends")]
     NoHead,
+    /// The head is authentic, but belongs to the stream named `hsm`.
     #[error("this is the end of another stream, {hsm}")]
     OtherHead { hsm: String },
-    /// More records follow the head than the daemon ever writes before it updates the head.
+    /// More records follow the head than the daemon ever writes before it updates the head. `written` is the
+    /// number of records according to the head, and `found` is the actual number.
     #[error("it's outdated: it counts {written:#x} records, and there are {found:#x}")]
     OldHead { written: u64, found: u64 },
 }

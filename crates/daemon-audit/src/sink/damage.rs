@@ -1,4 +1,5 @@
-//! Detects that another program has changed the files of an open stream, and continues in new files.
+//! Detects *damage*: changes that another program has made to the files of an open audit log. The log then
+//! continues in new files, and the changed files are kept as evidence.
 
 use std::fs;
 use std::io;
@@ -14,8 +15,8 @@ use crate::files::HEAD_FILE;
 use crate::line::Description;
 
 impl FileSink {
-    /// Returns the path of the file that describes the most recent damage. An operator acknowledges the
-    /// damage by deleting that file.
+    /// Returns the path of the notice file, which describes the most recent damage. An operator acknowledges
+    /// the damage by deleting that file.
     pub(crate) fn notice_path(&self) -> PathBuf {
         self.dir.join("damaged")
     }
@@ -35,10 +36,11 @@ impl FileSink {
     }
 
     /// Checks the open file, and returns the description of any damage that no operator has acknowledged.
-    pub(crate) fn damage(&self) -> Option<String> {
+    pub(crate) fn check_for_damage(&self) -> Option<String> {
         let is_changed = self.detect_change(&self.state.lock()).is_some();
         if is_changed {
-            // `reserve` records the damage and writes the notice. If it fails, `write_failure` has the error.
+            // Force `reserve` to do its full check, which records the damage and writes the notice file. Its
+            // error can be ignored, because it's saved for `check_for_write_error`.
             self.is_ready.store(false, Ordering::Relaxed);
             let _ = self.reserve();
         }
@@ -46,14 +48,14 @@ impl FileSink {
         fs::read_to_string(self.notice_path()).ok()
     }
 
-    /// Returns the error that keeps records from being written, if any. Retries first, because the cause may
-    /// be gone.
-    pub(crate) fn write_failure(&self) -> Option<String> {
-        let has_failed = self.state.lock().failure.is_some();
+    /// Returns the error that keeps records from being written, if any. After an error, first retries the
+    /// write, because the cause may be gone.
+    pub(crate) fn check_for_write_error(&self) -> Option<String> {
+        let has_failed = self.state.lock().last_error.is_some();
         if !has_failed || self.reserve().is_ok() {
             return None;
         }
-        self.state.lock().failure.clone()
+        self.state.lock().last_error.clone()
     }
 
     /// Continues in a new file if another program has changed the open file, because readers wouldn't find
@@ -80,16 +82,16 @@ impl FileSink {
             return false;
         }
 
-        // Both steps fail if the stream's directory is missing. The next record then recreates the directory
-        // and the head.
+        // Give up if the stream's directory is missing, which makes both steps fail. Writing the next record
+        // recreates the directory and the head.
         let _ = quarantine(&path);
         let Ok(head_file) = open_private(&path, IfExists::Keep) else { return false };
         state.head_file = head_file;
         true
     }
 
-    /// Returns how another program has changed the open file, as a word for the message. This costs one
-    /// system call for each group of records.
+    /// Returns how another program has changed the open file, as a verb for the message, or `None` if the
+    /// file is unchanged. This costs one system call for each group of records.
     fn detect_change(&self, state: &State) -> Option<&'static str> {
         let change = match status(&state.path) {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
@@ -101,7 +103,8 @@ impl FileSink {
             _ => return None,
         };
 
-        // After the whole home directory has moved, the old path may belong to another daemon.
+        // Ignore the change if the whole home directory has moved. The old path may now belong to another
+        // daemon, whose files must not be touched.
         if !self.is_home_in_place() {
             return None;
         }
@@ -114,7 +117,7 @@ impl FileSink {
     }
 }
 
-/// Renames a file to `NAME.found-N`, to keep it as evidence.
+/// Changes a file's extension to `found-N`, with the first free number, to keep the file as evidence.
 pub(super) fn quarantine(path: &Path) -> io::Result<()> {
     let target = (1..u32::MAX)
         .map(|number| path.with_extension(format!("found-{number}")))

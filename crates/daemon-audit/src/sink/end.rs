@@ -1,4 +1,5 @@
-//! Finds the position at which a stream continues when it's opened, and checks its newest records.
+//! Finds the position at which a node's audit log (its *stream*) continues when it's opened. Also checks the
+//! newest records against the *head*, the file that identifies the last record.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +12,7 @@ use crate::verify::{Checker, StoredHead};
 
 /// The position of a stream's next record, and the condition of the existing files.
 pub(super) struct StreamEnd {
-    /// The file for the next record. After damage, this is a new file.
+    /// The number of the file for the next record. If `damage` is set, that file is new.
     pub(super) file_number: u32,
     /// The offset of the next record in its file.
     pub(super) offset: u64,
@@ -26,14 +27,15 @@ pub(super) struct StreamEnd {
 impl StreamEnd {
     pub(super) fn find(dir: &Path, hsm: &str, key: &ChainKey) -> Result<Self, HomeError> {
         let numbers = files::file_numbers(dir)?;
-        // An unreadable head is treated as an empty file, and therefore as corrupt.
+        // Treat an unreadable head as an empty file, so that it's reported as corrupt rather than missing.
         let head_line = files::read_head(dir).unwrap_or(Some(Vec::new()));
         let head = StoredHead::open(key, head_line.as_deref());
         let newest = NewestFiles::read(dir, &numbers);
 
         let mut checker = Checker::for_newest_files(key, hsm, head.clone());
         for (index, (path, content)) in newest.files.iter().enumerate().rev() {
-            checker.check_file(&path.to_string_lossy(), content, index == 0);
+            let is_last_file = index == 0;
+            checker.check_file(&path.to_string_lossy(), content, is_last_file);
         }
 
         // If the files and the head disagree, continue after the later record, so that no sequence number is
@@ -53,7 +55,7 @@ impl StreamEnd {
             Found::Records
         };
 
-        // A stream that doesn't exist yet has no head, which the checker would report as damage.
+        // Ignore the checker's result for a new stream, because it would report the missing head as damage.
         let damage = if found == Found::Nothing { None } else { newest.first_problem(checker) };
         let (file_number, offset) = match numbers.last() {
             None => (0, 0),
@@ -65,7 +67,7 @@ impl StreamEnd {
     }
 }
 
-/// The last file of a stream, and the file before it if the last file has no complete record.
+/// The last file of a stream. If that file has no complete record, also the file before it.
 struct NewestFiles {
     /// The path and the content of each file, newest first. An unreadable file has empty content.
     files: Vec<(PathBuf, Vec<u8>)>,
@@ -76,8 +78,8 @@ impl NewestFiles {
     fn read(dir: &Path, numbers: &[u32]) -> Self {
         let mut newest = Self { files: Vec::new(), read_error: None };
 
-        // The last file has no record if the daemon was killed just after creating it. Older files needn't be
-        // read, because their problems have already been reported.
+        // Read up to two files, because the last file has no record if the daemon was killed just after
+        // creating it. Older files are skipped, because their problems have already been reported.
         for number in numbers.iter().rev().take(2) {
             let path = files::file_path(dir, *number);
             let content = match files::read_file(&path) {

@@ -1,4 +1,4 @@
-//! Deletes the oldest files of an open stream when their retention period is over.
+//! Deletes the oldest files of an open audit log when their retention period is over.
 
 use std::fs;
 use std::io;
@@ -13,19 +13,20 @@ use crate::retention::{self, ExpiryNote};
 use crate::{Record, files};
 
 impl FileSink {
-    /// Deletes the oldest files, up to the first file with a record that is younger than `retention_days`.
-    /// `now` is in seconds since 1970.
+    /// Deletes the oldest files, and stops at the first file that has a record younger than `retention_days`.
+    /// A retention of 0 days keeps all records. `now` is in seconds since 1970.
     pub(crate) fn expire(&self, retention_days: u32, now: u64) -> io::Result<()> {
         if retention_days == 0 || !self.is_home_in_place() {
             return Ok(());
         }
 
         let is_expired = |record: &Record| retention::has_expired(record, retention_days, now);
-        let open_file = self.rotate_if_expired(is_expired)?;
+        let open_file_number = self.rotate_if_expired(is_expired)?;
         let mut closed_files = files::file_numbers(&self.dir).map_err(io::Error::other)?;
-        closed_files.retain(|number| *number < open_file);
+        closed_files.retain(|number| *number < open_file_number);
 
-        let Some((last_file, last_sequence)) = self.find_last_expired(&closed_files, is_expired)? else {
+        let Some((last_file_number, last_sequence)) = self.find_last_expired(&closed_files, is_expired)?
+        else {
             return Ok(());
         };
 
@@ -34,7 +35,7 @@ impl FileSink {
         let note = ExpiryNote { first_kept: last_sequence + 1, retention_days };
         self.write_durably(&note.to_event())?;
 
-        for number in closed_files.into_iter().take_while(|number| *number <= last_file) {
+        for number in closed_files.into_iter().take_while(|number| *number <= last_file_number) {
             fs::remove_file(files::file_path(&self.dir, number))?;
         }
         Ok(())
@@ -53,7 +54,7 @@ impl FileSink {
         self.rotate_if_damaged(&mut state)?;
         self.write_pending(&mut state)?;
 
-        // The stream may have moved on to a new file since the first record was read.
+        // Don't rotate if the log has already moved on to a new file since the first record was read.
         if first_has_expired && state.file_number == number {
             self.rotate(&mut state)?;
             self.is_ready.store(false, Ordering::Relaxed);
@@ -61,7 +62,7 @@ impl FileSink {
         Ok(state.file_number)
     }
 
-    /// Returns the number of the last file that can be deleted, and the sequence number of its last record.
+    /// Returns the number of the newest file that can be deleted, and the sequence number of its last record.
     fn find_last_expired(
         &self,
         closed_files: &[u32],
@@ -72,7 +73,8 @@ impl FileSink {
             let content = files::read_file(&files::file_path(&self.dir, *number))?;
             let mut newest_first = self.authentic_records(&content).rev();
 
-            // A file without an authentic record has no known age, so it stays until a later file expires.
+            // Skip a file without an authentic record, because its age is unknown. It's deleted together with
+            // the next file that expires.
             let Some(last) = newest_first.next() else { continue };
             if !is_expired(&last) || !newest_first.all(|record| is_expired(&record)) {
                 break;
@@ -82,7 +84,8 @@ impl FileSink {
         Ok(last_expired)
     }
 
-    /// Appends an event, updates the head, and flushes both files and their directory to disk.
+    /// Appends an event, and updates the head file, which identifies the last record. Then flushes both files
+    /// and their directory to disk.
     fn write_durably(&self, event: &Event) -> io::Result<()> {
         let description = Description::new(event);
 

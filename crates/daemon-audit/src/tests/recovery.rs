@@ -39,9 +39,9 @@ fn records_after_damage_to_an_open_stream_are_readable() {
         bench.assert_found(|flaw| matches!(flaw, VerifyError::EarlierDamage { sequence: 5, .. }));
         drop(sink);
         let (sink, _) = bench.open(1);
-        assert!(sink.damage().unwrap().contains(change));
+        assert!(sink.check_for_damage().unwrap().contains(change));
         fs::remove_file(sink.notice_path()).unwrap();
-        assert_eq!(sink.damage(), None);
+        assert_eq!(sink.check_for_damage(), None);
     }
 }
 
@@ -61,9 +61,9 @@ fn failure_is_reported_until_its_cause_is_gone() {
     let (sink, _) = bench.open(0);
     fs::remove_dir_all(&bench.dir).unwrap();
     fs::write(&bench.dir, "").unwrap();
-    assert!(sink.write(&[event(77)]).is_err() && sink.write_failure().is_some());
+    assert!(sink.write(&[event(77)]).is_err() && sink.check_for_write_error().is_some());
     fs::remove_file(&bench.dir).unwrap();
-    assert_eq!(sink.write_failure(), None);
+    assert_eq!(sink.check_for_write_error(), None);
     assert_eq!(records(&bench).pop().unwrap().secret_key_handle, Some(77));
 }
 
@@ -71,7 +71,7 @@ fn failure_is_reported_until_its_cause_is_gone() {
 fn stream_of_a_moved_home_leaves_the_old_path_alone() {
     let bench = Bench::new();
     let (sink, _) = bench.open(0);
-    let sink = sink.in_home(&Arc::new((bench.dir.clone(), fs::File::open(&bench.dir).unwrap())));
+    let sink = sink.with_home(&Arc::new((bench.dir.clone(), fs::File::open(&bench.dir).unwrap())));
     fs::rename(&bench.dir, bench.dir.with_extension("moved")).unwrap();
     sink.write(&[event(0)]).unwrap();
     assert!(!bench.dir.exists());
@@ -93,7 +93,7 @@ fn damaged_files_keep_their_bytes_when_a_stream_opens() {
         let (sink, _) = bench.open(1);
         assert_eq!([bench.log(), bench.dir.join("head.found-1")].map(|path| fs::read(path).ok()), found);
         fs::remove_file(sink.notice_path()).unwrap();
-        assert_eq!(bench.open(2).0.damage(), None);
+        assert_eq!(bench.open(2).0.check_for_damage(), None);
     }
 }
 

@@ -1,4 +1,4 @@
-//! An open archive file, which may be temporary. Writing one never fills the disk completely.
+//! An open backup archive, which may be a temporary file. Writes fail before they fill the disk completely.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use strongroom_daemon_home::files::{self, FileError};
 use strongroom_os::files::{IfExists, PRIVATE, create_readable, flush, flush_data};
 
-/// The number of bytes that writing an archive leaves free on the disk: twice the space that a store requires
-/// before it commits. A store that runs out of space during a commit rejects all further commits until the
-/// daemon restarts.
+/// The number of bytes that must stay free on the disk when an archive is written. This is twice the space
+/// that a cluster's database requires before it commits. The margin matters because a database that runs out
+/// of space during a commit rejects all further commits until the daemon restarts.
 const MIN_FREE_SPACE: u64 = 16 * 1024 * 1024;
-/// The number of written bytes after which an archive is flushed. Flushes are kept small because a commit's
-/// `fsync` may have to wait for another file's entire flush.
-const MAX_UNFLUSHED: usize = 4 * 1024 * 1024;
+/// The number of written bytes after which an archive is flushed. Flushes are kept small because the `fsync`
+/// of a database commit may have to wait until another file's flush has finished.
+const MAX_UNFLUSHED_LEN: usize = 4 * 1024 * 1024;
 
 /// An open backup archive. A temporary archive is deleted when it's dropped.
 pub struct ArchiveFile {
@@ -21,7 +21,7 @@ pub struct ArchiveFile {
     file: File,
     temporary: TemporaryPath,
     /// The number of bytes that were written since the last flush.
-    unflushed: usize,
+    unflushed_len: usize,
 }
 
 /// The path of a file to delete on drop, or `None` if the file is permanent.
@@ -31,14 +31,14 @@ impl ArchiveFile {
     /// Opens an existing regular file for reading.
     pub(super) fn open(path: &Path) -> Result<Self, FileError> {
         let file = open_regular(path).map_err(|error| FileError::Read { path: path.to_owned(), error })?;
-        Ok(Self { file, temporary: TemporaryPath(None), unflushed: 0 })
+        Ok(Self { file, temporary: TemporaryPath(None), unflushed_len: 0 })
     }
 
     /// Creates an empty temporary file, replacing any file at `path`.
     pub(super) fn create(path: &Path) -> io::Result<Self> {
         files::remove(path)?;
         let file = create_readable(path, PRIVATE, IfExists::Fail)?;
-        Ok(Self { file, temporary: TemporaryPath(Some(path.to_owned())), unflushed: 0 })
+        Ok(Self { file, temporary: TemporaryPath(Some(path.to_owned())), unflushed_len: 0 })
     }
 
     /// Seeks to the start of the file, and returns the file.
@@ -88,17 +88,17 @@ impl Write for ArchiveFile {
         if let Some(directory) = self.temporary.0.as_deref().and_then(Path::parent) {
             check_space(directory, bytes.len())?;
         }
-        if self.unflushed >= MAX_UNFLUSHED {
+        if self.unflushed_len >= MAX_UNFLUSHED_LEN {
             self.flush()?;
         }
 
         let written = self.file.write(bytes)?;
-        self.unflushed += written;
+        self.unflushed_len += written;
         Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.unflushed = 0;
+        self.unflushed_len = 0;
         match &self.temporary.0 {
             Some(path) => flush_data(&self.file, path),
             // A permanent file is open only for reading, so it has nothing to flush.
@@ -109,7 +109,7 @@ impl Write for ArchiveFile {
 
 impl Drop for TemporaryPath {
     fn drop(&mut self) {
-        // If the removal fails, the daemon's next start deletes the file.
+        // Ignore errors, because the daemon's next start deletes leftover temporary files.
         if let Some(path) = &self.0 {
             let _ = fs::remove_file(path);
         }

@@ -1,7 +1,7 @@
-//! Stores and finds archives: in the home directory, in an optional bucket, or on other machines.
+//! Stores and finds backup archives: in the home directory, in an optional S3 bucket, or on other machines.
 //!
 //! A new archive is always written to the local directory first. That is fast and needs no other service, so
-//! an unreachable bucket never makes a backup fail. The archive leaves the directory once the bucket has it.
+//! an unreachable bucket never makes a backup fail. The archive is moved to the bucket later.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -29,7 +29,7 @@ pub(super) struct ArchiveStore {
     other_machines: OnceLock<Arc<dyn OtherMachines>>,
 }
 
-/// Access to the other machines of an installation.
+/// Access to the other machines that share their clusters and backups with this machine through etcd.
 pub trait OtherMachines: Send + Sync {
     /// Copies the archive of the backup `id` from any other machine to `target`.
     ///
@@ -49,7 +49,7 @@ pub trait OtherMachines: Send + Sync {
     fn running(&self) -> BTreeSet<DaemonId>;
 
     /// Returns whether another machine has rotated the root keys, so that `keys` are outdated. Queries etcd,
-    /// and falls back to its last response if etcd is unreachable.
+    /// and uses etcd's previous response if etcd is unreachable.
     fn have_rotated(&self, keys: &KeyRing) -> bool;
 }
 
@@ -71,8 +71,8 @@ impl ArchiveStore {
         self.bucket.is_some()
     }
 
-    /// Returns whether an archive can only be on another machine, because it isn't in the local directory and
-    /// there is no bucket.
+    /// Returns whether other machines are the only possible source of an archive: it isn't in the local
+    /// directory, and there is no bucket.
     pub(super) fn is_only_on_other_machines(&self, id: &str) -> bool {
         self.bucket.is_none() && self.other_machines().is_some() && !self.path(id).exists()
     }
@@ -82,10 +82,10 @@ impl ArchiveStore {
         self.directory.join(id).with_extension("image")
     }
 
-    /// Creates a temporary file in the local directory, which [`Self::add`] can make permanent.
-    pub(super) fn draft(&self) -> io::Result<ArchiveFile> {
-        // The directory may have been removed while the daemon runs. If it can't be recreated, creating the
-        // file reports the error.
+    /// Creates a *draft*: a temporary file in the local directory, which [`Self::add`] can make permanent.
+    pub(super) fn create_draft(&self) -> io::Result<ArchiveFile> {
+        // Recreate the directory in case it was removed while the daemon ran. An error is ignored here,
+        // because creating the file then fails, too.
         let _ = make_directory(&self.directory, PRIVATE_DIRECTORY);
         ArchiveFile::create(&self.path(&new_id()).with_extension("new"))
     }
@@ -95,7 +95,7 @@ impl ArchiveStore {
         draft.persist(&self.path(id)).map_err(self.write_error(id))
     }
 
-    /// Returns a function for `map_err` that converts an error in writing the archive of the backup `id`.
+    /// Returns a function for `map_err`, which converts an I/O error from writing the archive of backup `id`.
     pub(super) fn write_error(&self, id: &str) -> impl Fn(io::Error) -> BackupError + use<> {
         let path = self.path(id);
         move |error| match error.kind() {
@@ -115,7 +115,7 @@ impl ArchiveStore {
             return Err(BackupError::ArchiveMissing { path });
         }
 
-        let mut download = self.draft().map_err(self.write_error(id))?;
+        let mut download = self.create_draft().map_err(self.write_error(id))?;
         if let Some(bucket) = &self.bucket {
             bucket.get(id, &mut download)?;
         } else if let Some(other_machines) = self.other_machines() {
@@ -126,7 +126,8 @@ impl ArchiveStore {
 
     /// Opens an archive only if it's in the local directory.
     pub(super) fn open_local(&self, id: &str) -> Option<ArchiveFile> {
-        // The ID may come from another machine's request, and must not lead out of the directory.
+        // Validate the ID, because it may come from another machine, and could be a path outside the
+        // directory.
         if !is_valid_id(id) {
             return None;
         }
@@ -148,8 +149,8 @@ impl ArchiveStore {
 
     /// Removes an archive from the bucket and from the local directory.
     pub(crate) fn remove(&self, id: &str) -> Result<(), BackupError> {
-        // Even an archive that is still local may be in the bucket, if the daemon was killed after the
-        // upload.
+        // Delete from the bucket even if the archive is still local. The daemon may have been killed between
+        // uploading the file and renaming it.
         if let Some(bucket) = &self.bucket {
             bucket.remove(id)?;
         }
@@ -184,8 +185,8 @@ impl ArchiveStore {
         Ok(())
     }
 
-    /// Creates the file `target` with a backup's archive. Tries a hard link first, which needs no space and
-    /// so works on a full disk, and otherwise copies `archive`.
+    /// Exports a backup's archive to the new file `target`. Tries a hard link first, which needs no space and
+    /// so works on a full disk. If that fails, copies `archive`.
     pub(super) fn export(&self, id: &str, archive: &ArchiveFile, target: &Path) -> Result<(), FileError> {
         if fs::hard_link(self.path(id), target).is_ok() {
             return Ok(());

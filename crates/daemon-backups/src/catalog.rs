@@ -1,7 +1,8 @@
 //! The catalog: the list of a home directory's backups, and the rules for changing their states.
 //!
-//! The catalog always keeps its entries in the home directory ([`LocalList`]). In an installation with
-//! several machines, each change goes through the list in etcd first ([`SharedList`]).
+//! A backup consists of an *archive* with its content, and an *entry* with its properties. The catalog always
+//! keeps the entries in the home directory ([`LocalList`]). If several machines share their backups, each
+//! change goes through the list in etcd first ([`SharedList`]).
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -20,9 +21,10 @@ use super::{ArchiveFile, BackupError};
 
 /// The prefix of every backup ID.
 pub(super) const ID_PREFIX: &str = "backup-";
-/// The characters after the prefix of an ID. AWS uses the same alphabet.
+/// The characters that can follow the prefix in an ID. AWS uses the same alphabet.
 const ID_ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
-const ID_LEN: usize = 16;
+/// The number of characters after the prefix.
+const ID_SUFFIX_LEN: usize = 16;
 
 /// The entries and the archives of a home directory's backups.
 pub(super) struct Catalog {
@@ -30,18 +32,19 @@ pub(super) struct Catalog {
     /// Serializes changes, from reading an entry to writing it. Once the list is shared, `shared` serializes
     /// them instead.
     change_lock: Mutex<()>,
-    /// The list in etcd, if the installation has one.
+    /// The list in etcd, if this machine shares its backups with others.
     shared: OnceLock<Records<SharedList>>,
 }
 
 /// Generates a random backup ID.
 pub(super) fn new_id() -> String {
-    let characters = random::bytes::<ID_LEN>().map(|byte| char::from(ID_ALPHABET[usize::from(byte % 32)]));
+    let characters =
+        random::bytes::<ID_SUFFIX_LEN>().map(|byte| char::from(ID_ALPHABET[usize::from(byte % 32)]));
     format!("{ID_PREFIX}{}", String::from_iter(characters))
 }
 
 impl Catalog {
-    /// Reads the entries in the directory of backups.
+    /// Reads the entries in `directory`, which also contains the local archives.
     pub(super) fn open(directory: &Path, bucket: Option<Bucket>) -> Result<Self, HomeError> {
         let local = Arc::new(LocalList::open(directory, bucket)?);
         Ok(Self { local, change_lock: Mutex::default(), shared: OnceLock::new() })
@@ -102,7 +105,8 @@ impl Catalog {
             return Err(error);
         }
 
-        // The backup is valid even while etcd is unreachable. A later `catch_up` publishes it.
+        // Only log a failure to publish the backup, because it's valid locally, and a later `catch_up`
+        // retries. After a success, wait until the other machines have the new entry.
         if let Err(error) = self.catch_up() {
             tracing::warn!("other machines don't know {} yet: {error}", info.id);
         } else if let Some(shared) = self.shared.get() {
@@ -112,8 +116,8 @@ impl Catalog {
     }
 
     /// Returns the IDs of the archives that had no readable entry when the catalog was opened.
-    pub(super) fn unlisted(&self) -> &[String] {
-        &self.local.unlisted
+    pub(super) fn unlisted_archives(&self) -> &[String] {
+        &self.local.unlisted_archives
     }
 
     /// Writes the entry of an archive that has none. Use this only if the list isn't shared.
@@ -125,7 +129,8 @@ impl Catalog {
     pub(super) fn add_replica(&self, id: &str, archive: ArchiveFile) -> Result<(), BackupError> {
         self.archives().add(id, archive)?;
 
-        // If the backup was deleted during the transfer, no later deletion would remove this archive.
+        // Remove the archive again if the backup was deleted during the transfer. Nothing else would remove
+        // it.
         if self.find(id).is_err() {
             self.archives().remove_local(id)?;
         }
@@ -138,7 +143,7 @@ impl Catalog {
         self.archives().open(id)
     }
 
-    /// Returns the backups whose archives can only be on other machines, oldest first.
+    /// Returns the backups whose archives would have to be fetched from other machines, oldest first.
     pub(super) fn only_on_other_machines(&self) -> Vec<Arc<BackupInfo>> {
         let mut backups = self.list();
         backups.retain(|info| self.archives().is_only_on_other_machines(&info.id));
@@ -146,13 +151,13 @@ impl Catalog {
     }
 
     /// Returns a backup's entry. Fails if the backup's deletion is scheduled.
-    pub(super) fn ready(&self, id: &str) -> Result<BackupInfo, BackupError> {
-        check_ready(self.find(id)?)
+    pub(super) fn find_active(&self, id: &str) -> Result<BackupInfo, BackupError> {
+        reject_if_being_deleted(self.find(id)?)
     }
 
     /// Schedules the deletion of a backup for the time `at`, in seconds since 1970.
-    pub(super) fn delete(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
-        self.modify(id, |info| Ok(pending_deletion(check_ready(info)?, at)))
+    pub(super) fn schedule_deletion(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
+        self.modify(id, |info| Ok(pending_deletion(reject_if_being_deleted(info)?, at)))
     }
 
     /// Schedules the deletion of an expired backup. Leaves the backup unchanged if a user or another machine
@@ -182,8 +187,8 @@ impl Catalog {
     }
 
     /// Sets whether a backup is exempt from expiration.
-    pub(super) fn keep(&self, id: &str, never_expires: bool) -> Result<BackupInfo, BackupError> {
-        self.modify(id, |info| Ok(BackupInfo { never_expires, ..check_ready(info)? }))
+    pub(super) fn set_never_expires(&self, id: &str, never_expires: bool) -> Result<BackupInfo, BackupError> {
+        self.modify(id, |info| Ok(BackupInfo { never_expires, ..reject_if_being_deleted(info)? }))
     }
 
     /// Records that the backup's cluster was deleted after this backup.
@@ -197,7 +202,8 @@ impl Catalog {
     /// Permanently deletes a backup's archive and entry. Returns false, and deletes nothing, if the entry no
     /// longer equals `info`, for example because a user has just canceled the deletion.
     pub(super) fn purge(&self, info: &BackupInfo) -> Result<bool, BackupError> {
-        // Unlist the backup first, so that users can't undelete it while a slow bucket deletes its archive.
+        // Remove the entry first, so that users can't undelete the backup while a slow bucket deletes its
+        // archive.
         let is_unlisted = self.change(|| {
             if !self.local.contains(info) {
                 return Ok((None, false));
@@ -211,20 +217,21 @@ impl Catalog {
         Ok(is_unlisted)
     }
 
-    /// Replaces a backup's entry with the result of `modify`, and returns the new entry.
+    /// Replaces a backup's entry with the result of `update`, and returns the new entry.
     fn modify(
         &self,
         id: &str,
-        modify: impl Fn(BackupInfo) -> Result<BackupInfo, BackupError>,
+        update: impl Fn(BackupInfo) -> Result<BackupInfo, BackupError>,
     ) -> Result<BackupInfo, BackupError> {
         self.change(|| {
-            let info = modify(self.find(id)?)?;
+            let info = update(self.find(id)?)?;
             Ok((Some(Change::Put(Box::new(info.clone()))), info))
         })
     }
 
-    /// Calls `plan`, applies the change that it returns, and returns its second value. With a shared list,
-    /// `plan` is called again if another machine has changed the list in between.
+    /// Calls `plan`, which returns an optional change and a result. Applies the change, and returns the
+    /// result. With a shared list, `plan` is called again if another machine has changed the list in the
+    /// meantime.
     fn change<T>(
         &self,
         plan: impl Fn() -> Result<(Option<Change>, T), BackupError>,
@@ -260,7 +267,7 @@ fn commit(list: &mut Attempt<'_, SharedList>, change: Change) -> Result<(), Back
     list.commit(vec![change]).map_err(|error| BackupError::ListUnchanged(Box::new(error)))
 }
 
-fn check_ready(info: BackupInfo) -> Result<BackupInfo, BackupError> {
+fn reject_if_being_deleted(info: BackupInfo) -> Result<BackupInfo, BackupError> {
     match info.state {
         BackupState::Ready | BackupState::Damaged => Ok(info),
         BackupState::PendingDeletion => Err(BackupError::BeingDeleted { id: info.id }),

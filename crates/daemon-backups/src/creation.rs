@@ -1,4 +1,8 @@
-//! Creates backups of a single cluster, or of a whole installation.
+//! Creates backups of a single cluster, or of a whole *installation*: all clusters, AWS API records and
+//! configuration files of a home directory.
+//!
+//! A backup consists of an encrypted *archive*, and an *entry* in the catalog. The entry lists the backup
+//! under one cluster, its *primary* cluster. An archive can embed the archives of other, *nested* backups.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -32,7 +36,7 @@ pub trait RecordSource: Send + Sync {
 pub struct ApiExport {
     /// The records and their revision.
     pub export: Export,
-    /// The name and the first key byte of each kind of record that users create.
+    /// The kinds of records that users create. Each has a name, and the byte with which its keys start.
     pub kinds: RecordKinds,
 }
 
@@ -75,13 +79,16 @@ impl Backups {
             content.installation.files.push(file);
         }
 
-        self.write_backup(self.catalog.next_number(), Some(cluster), content, Vec::new(), reason)
+        let number = self.catalog.next_number();
+        let referenced_files = Vec::new();
+        self.write_backup(number, Some(cluster), content, referenced_files, reason)
     }
 
     /// Creates a backup of the whole installation, which the catalog lists under the cluster `primary`.
     ///
-    /// `installation` contains the files to include. `referenced_files` are the files that the configuration
-    /// refers to, of which only the paths are recorded.
+    /// `address_of` returns a node's address, given its cluster's name. `installation` contains the files to
+    /// include. `referenced_files` are the paths of files that the configuration refers to. The backup
+    /// records these paths, but not the files' content.
     pub fn create_for_installation(
         &self,
         primary: Option<&Cluster>,
@@ -96,7 +103,7 @@ impl Backups {
         let installation = Installation { is_whole: true, ..installation };
         let mut content = self.snapshot(clusters, &AwsApi::ALL, installation)?;
 
-        // The primary cluster comes first in the archive.
+        // Move the primary cluster to the front, where `extract_primary_cluster` expects it.
         if let Some(primary) = primary {
             content.clusters.sort_by_key(|backup| backup.layout.name != primary.name());
         }
@@ -110,8 +117,8 @@ impl Backups {
         self.write_backup(number, primary, content, referenced_files, reason)
     }
 
-    /// Adds the backups that are embedded in an archive to the catalog. Skips those of which this
-    /// installation already has an intact archive.
+    /// Adds the backups that are embedded in an archive to the catalog. Skips each backup that is already
+    /// listed and has an intact archive.
     pub fn add_nested(&self, archive: &mut Archive) -> Result<(), BackupError> {
         let archives = self.catalog.archives();
 
@@ -124,7 +131,7 @@ impl Backups {
                 continue;
             }
 
-            let mut draft = archives.draft().map_err(archives.write_error(&info.id))?;
+            let mut draft = archives.create_draft().map_err(archives.write_error(&info.id))?;
             archive.copy_nested(index, &mut draft).map_err(archives.write_error(&info.id))?;
             self.catalog.add(&info, draft)?;
         }
@@ -142,16 +149,17 @@ impl Backups {
         is_intact_in_bucket || self.open_without_bucket(id).is_ok()
     }
 
-    /// Takes snapshots of clusters and API records while both may be changing, in an order that gives each
-    /// record its key material. A lock wouldn't help, because other machines wouldn't respect it.
+    /// Takes snapshots of clusters and API records while both may be changing. The order of the steps ensures
+    /// that the clusters contain the key material for every record. A lock wouldn't help, because other
+    /// machines wouldn't respect it.
     fn snapshot(
         &self,
         clusters: &[&Cluster],
         apis: &[AwsApi],
         installation: Installation,
     ) -> Result<Content, BackupError> {
-        // A service may destroy key material after its record has been exported. An earlier snapshot of the
-        // service's cluster preserves that material.
+        // KMS and Private CA may destroy key material after its record has been exported. To preserve that
+        // material, take a first snapshot of their clusters before the export.
         let earlier_snapshots: Vec<_> = clusters
             .iter()
             .map(|cluster| if is_service_cluster(cluster.name()) { Some(cluster.snapshot()) } else { None })
@@ -160,8 +168,8 @@ impl Backups {
         let mut content = Content { installation, ..Content::default() };
         self.export_records(apis, &mut content)?;
 
-        // A service creates key material before its record, so a snapshot after the export has the material
-        // of every exported record.
+        // Take the main snapshots after the export. The services create key material before its record, so
+        // these snapshots include any material that was created since the first ones.
         for (cluster, earlier) in clusters.iter().zip(earlier_snapshots) {
             let mut backup = cluster.snapshot();
             if let Some(earlier) = earlier {
@@ -191,9 +199,9 @@ impl Backups {
         Ok(())
     }
 
-    /// Returns the backups that a backup of the installation embeds, because they are resources of the
-    /// CloudHSM API rather than history: each API cluster's newest backup, the API's copies, and backups that
-    /// never expire.
+    /// Returns the backups to embed in a backup of the installation. Users of the CloudHSM API see them as
+    /// resources, so a restore must bring them back. For the clusters of that API, these are the newest
+    /// backup, the copies that the API created, and the backups that never expire.
     pub(super) fn cloudhsm_api_backups(&self) -> Vec<Arc<BackupInfo>> {
         let mut seen_clusters = BTreeSet::new();
         let mut backups = Vec::new();
@@ -212,13 +220,13 @@ impl Backups {
         backups
     }
 
-    /// Returns the entry and the archive with which a backup is embedded in another archive.
+    /// Returns a backup's encoded entry and its archive, in the form in which another archive embeds them.
     fn prepare_nested(&self, info: &BackupInfo) -> Result<(Vec<u8>, ArchiveFile), BackupError> {
         let write_error = self.catalog.archives().write_error(&info.id);
         let mut archive = self.open_without_bucket(&info.id)?;
 
-        // Embed only the primary cluster of a backup of the installation. Otherwise each such backup would
-        // contain the previous one.
+        // If the nested backup covers a whole installation, embed only its primary cluster. Otherwise each
+        // backup of the installation would contain the previous one.
         if info.parts.is_installation {
             let whole = opened_archive::open(archive, Some(&self.keys()), None)?.archive;
             archive = self.extract_primary_cluster(whole).map_err(&write_error)?;
@@ -247,7 +255,7 @@ impl Backups {
 
     /// Writes a temporary archive that contains only the first cluster of `archive`.
     fn extract_primary_cluster(&self, mut archive: Archive) -> io::Result<ArchiveFile> {
-        let mut draft = self.catalog.archives().draft()?;
+        let mut draft = self.catalog.archives().create_draft()?;
 
         let mut writer = ArchiveWriter::new(&mut draft, &backup_roots(&self.keys()), archive.header.clone())?;
         if !archive.clusters.is_empty() {
@@ -257,7 +265,8 @@ impl Backups {
         Ok(draft)
     }
 
-    /// Writes an archive, verifies it, and adds the backup to the catalog and the inventory.
+    /// Writes an archive, verifies it, and adds the backup to the catalog. Also records the backup in the
+    /// [`Inventory`].
     fn write_backup(
         &self,
         number: u64,
@@ -296,7 +305,8 @@ impl Backups {
         Ok(info)
     }
 
-    /// Fails unless `keys` are the root keys that users have copies of, and that all machines use.
+    /// Fails if a root key file has changed, or if another machine has rotated the keys. In both cases, the
+    /// keys that users and other machines have might not decrypt a new backup.
     fn check_keys_are_current(&self, keys: &KeyRing) -> Result<(), BackupError> {
         if keys.changed().is_some() {
             return Err(BackupError::ChangedKeys);
@@ -315,7 +325,7 @@ impl Backups {
         content: Content,
     ) -> io::Result<ArchiveFile> {
         let Content { clusters, apis, nested, mut installation } = content;
-        let mut draft = self.catalog.archives().draft()?;
+        let mut draft = self.catalog.archives().create_draft()?;
         let mut writer = ArchiveWriter::new(&mut draft, &backup_roots(keys), header)?;
 
         for cluster in clusters {
@@ -354,13 +364,11 @@ fn write_api_records(
     let records = export.records.inspect(|(key, _)| counts[usize::from(key[0])] += 1);
     writer.add_api(api.name(), records)?;
 
+    let counts_by_kind = kinds.iter().map(|(name, kind)| ((*name).to_owned(), counts[usize::from(*kind)]));
     Ok(ApiRecords {
         name: api.name().to_owned(),
         revision: export.revision,
-        inventory: kinds
-            .iter()
-            .map(|(name, kind)| ((*name).to_owned(), counts[usize::from(*kind)]))
-            .collect(),
+        inventory: counts_by_kind.collect(),
         records: Vec::new(),
     })
 }
@@ -385,9 +393,9 @@ fn log_new_backup(info: &BackupInfo) {
     }
 }
 
-/// Builds a catalog entry from an archive of `bytes` bytes. The fields that an archive doesn't record, such
-/// as the reason and the number, get default values.
-pub(super) fn entry_from_archive(archive: &Archive, bytes: u64) -> BackupInfo {
+/// Builds a catalog entry from an archive whose file has `size` bytes. The fields that an archive doesn't
+/// record, such as the reason and the number, get default values.
+pub(super) fn entry_from_archive(archive: &Archive, size: u64) -> BackupInfo {
     let BackupHeader { id, created, serial } = archive.header.clone();
     let primary = archive.clusters.iter().find(|cluster| cluster.lineage().serial == serial);
     let cluster = primary.map(|primary| primary.layout.name.clone()).unwrap_or_default();
@@ -405,7 +413,7 @@ pub(super) fn entry_from_archive(archive: &Archive, bytes: u64) -> BackupInfo {
         never_expires: false,
         delete_at: None,
         source: None,
-        bytes,
+        bytes: size,
         users: summary.users,
         objects: summary.objects,
         number: 0,

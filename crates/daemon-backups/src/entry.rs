@@ -1,14 +1,15 @@
-//! The stored form of a backup's catalog entry, in `backups/ID.json` and in etcd.
+//! The stored form of a backup's catalog entry: a JSON object with the backup's properties. Entries are
+//! stored in `backups/ID.json` and in etcd.
 
 use std::io;
 
 use serde::{Deserialize, Serialize};
 use strongroom_daemon_control::{BackupInfo, BackupOrigin, BackupReason, BackupState};
-use strongroom_formats::HOME;
+use strongroom_formats::HOME as NEWEST_FORMAT;
 use strongroom_model::{BackupParts, CloudHsmOptions};
 
-/// The oldest format of home directories whose entries have all current members.
-const UNCHANGED_SINCE: u32 = 5;
+/// The storage format that last changed the members of an entry.
+const LAST_CHANGED_FORMAT: u32 = 5;
 
 /// A backup's properties, tagged with the format in which they were written.
 #[derive(Serialize, Deserialize)]
@@ -53,7 +54,7 @@ struct StoredInfo {
 /// The reasons why a backup's entry can't be read.
 #[derive(Debug, thiserror::Error)]
 pub enum EntryError {
-    #[error("it has format {0}, and this version only reads formats up to {HOME}")]
+    #[error("it has format {0}, and this version only reads formats up to {NEWEST_FORMAT}")]
     LaterFormat(u32),
     #[error("it describes another backup than the one in its name")]
     OtherId,
@@ -71,7 +72,7 @@ impl Entry {
     /// Parses an entry. Fails if a later version wrote it, in a format that this version doesn't know.
     pub(super) fn decode(json: &[u8]) -> Result<BackupInfo, EntryError> {
         let entry: Self = serde_json::from_slice(json)?;
-        if entry.format > HOME {
+        if entry.format > NEWEST_FORMAT {
             return Err(EntryError::LaterFormat(entry.format));
         }
         Ok(entry.info)
@@ -80,7 +81,7 @@ impl Entry {
     /// Encodes an entry for the list in etcd. Machines of different versions share that list, so the entry
     /// states the oldest format that can represent it.
     pub(super) fn encode_shared(info: &BackupInfo) -> Vec<u8> {
-        let entry = Self { format: UNCHANGED_SINCE, info: info.clone() };
+        let entry = Self { format: LAST_CHANGED_FORMAT, info: info.clone() };
         serde_json::to_vec(&entry).expect("the keys of all maps in it are text")
     }
 
@@ -92,12 +93,13 @@ impl Entry {
 
 impl From<&BackupInfo> for Entry {
     fn from(info: &BackupInfo) -> Self {
-        Self { format: HOME, info: info.clone() }
+        Self { format: NEWEST_FORMAT, info: info.clone() }
     }
 }
 
-/// Serializes the member `variant`: the HSM that the cluster emulated. The member lists each enabled quirk by
-/// name, because the default quirks can change between versions.
+/// Serializes the member `variant`, which describes the HSM that the cluster emulated: its type, its mode,
+/// and its quirks (optional behaviors of CloudHSM). The member lists each enabled quirk by name, because the
+/// default quirks can change between versions.
 mod variant {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
     use strongroom_formats::v2;
@@ -115,7 +117,8 @@ mod variant {
     enum StoredQuirks {
         /// The enabled quirks, by the names that the command line uses.
         On(Vec<String>),
-        /// A bit mask of the quirks that differ from the defaults of Strongroom 0.1, which wrote this form.
+        /// A bit mask of the quirks that differ from the defaults. Strongroom 0.1 wrote this form, relative
+        /// to its own defaults.
         Differences(u32),
     }
 
@@ -159,7 +162,7 @@ mod tests {
 
     /// The entry of a single cluster's backup has the same members in the newest format.
     fn newest(entry: &str) -> String {
-        entry.replace("\"format\":2", &format!("\"format\":{HOME}"))
+        entry.replace("\"format\":2", &format!("\"format\":{NEWEST_FORMAT}"))
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub enum BackupError {
         /// The backup's ID.
         id: String,
     },
-    /// A new backup should embed an archive of which only the bucket has a copy.
+    /// An archive can't be embedded in a new backup, because it's only in the bucket and isn't cached.
     #[error("the daemon hasn't downloaded its image from the bucket yet")]
     NotDownloaded,
     /// The backup has no scheduled deletion to cancel.
@@ -34,7 +34,7 @@ pub enum BackupError {
         /// The backup's ID.
         id: String,
     },
-    /// A backup whose deletion time has come can't be deleted.
+    /// A backup's scheduled deletion has failed.
     #[error("{id} is due for deletion, but can't be deleted: {error}")]
     NotPurged {
         /// The backup's ID.
@@ -42,7 +42,7 @@ pub enum BackupError {
         /// The error of the deletion.
         error: Box<Self>,
     },
-    /// One of the daemon's root keys differs from the key with which the home directory was used.
+    /// `root.key` or `maker.key` differs from the key that the home directory has used so far.
     #[error(
         "root.key or maker.key has changed, so your copies couldn't decrypt a new backup: see `strongroom status`"
     )]
@@ -64,7 +64,7 @@ pub enum BackupError {
     /// The daemon is stopping, and has already closed the stores of the AWS APIs.
     #[error("the daemon is stopping: start it again with `strongroom up`")]
     Stopping,
-    /// The archive's file is missing, and there is neither a bucket nor another machine to get it from.
+    /// The archive's file is missing, and there is no bucket or other machine to download it from.
     #[error(
         "{} isn't there; if it was moved to a bucket, name that in [backups.bucket] of the configuration",
         path.display()
@@ -88,7 +88,7 @@ pub enum BackupError {
         /// The backup's ID.
         id: String,
     },
-    /// The backup's catalog entry is corrupt, or has a later format.
+    /// The backup's catalog entry is corrupt, or was written by a later version.
     #[error("the properties of {id} can't be read: {error}")]
     UnreadableEntry {
         /// The backup's ID.
@@ -111,13 +111,14 @@ pub enum BackupError {
     /// A file can't be read or written.
     #[error(transparent)]
     File(#[from] FileError),
-    /// A transfer from another machine failed. The error is boxed because the implementation of
-    /// [`OtherMachines`](super::OtherMachines) defines it, in a crate that depends on this crate.
+    /// A transfer from another machine failed. The error is boxed because its type belongs to the crate that
+    /// implements [`OtherMachines`](super::OtherMachines), which depends on this crate.
     #[error(transparent)]
     OtherMachines(Box<dyn std::error::Error + Send + Sync>),
 }
 
-/// Another machine has rotated the root keys. This machine must not seal anything until it has the new keys.
+/// Another machine has rotated the root keys. This machine must not encrypt backups or clusters until it has
+/// the new keys.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error(
     "another machine has rotated the root keys, so this one makes no backups and creates no clusters: copy its \

@@ -14,14 +14,14 @@ use super::{ArchiveFile, BackupError, Backups, lineage};
 
 /// The time after which an unchanged archive is checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(SECONDS_PER_DAY);
-/// The time after which a round of checks starts no further check. With one round per second, the checks use
-/// only a small share of a core.
+/// The time budget of one round of checks. Once it's used up, the round starts no further check. With one
+/// round per second, the checks use only a small share of a CPU core.
 const MAX_ROUND_DURATION: Duration = Duration::from_millis(20);
 
 /// The result of the most recent check of an archive.
-pub(super) struct Check {
+pub(super) struct ArchiveCheck {
     checked_at: Instant,
-    /// The stamp of the archive's file, or `None` if there was no local file.
+    /// The value that shows whether the archive's file has changed since; `None` if there was no local file.
     stamp: Option<Stamp>,
     verdict: Verdict,
 }
@@ -36,8 +36,9 @@ enum Verdict {
 }
 
 impl Backups {
-    /// Runs one round of checks, newest backup first, on archives that have changed or weren't checked for a
-    /// day. Of the archives in a bucket, only each cluster's newest is checked, because downloads cost money.
+    /// Runs one round of checks, newest backup first. Checks the archives that have changed, or weren't
+    /// checked for a day. In a bucket, only each cluster's newest archive is checked, because downloads cost
+    /// money.
     ///
     /// # Errors
     ///
@@ -52,11 +53,12 @@ impl Backups {
         let ids: BTreeSet<_> = backups.iter().map(|info| &info.id).collect();
         self.checks.lock().retain(|id, _| ids.contains(id));
 
-        let mut seen = BTreeSet::new();
+        // A cluster's own backups and the installation backups that are listed under it are separate series.
+        let mut seen_series = BTreeSet::new();
         let mut result = Ok(());
         for info in backups.iter().rev().filter(|info| info.state != BackupState::PendingDeletion) {
-            let is_newest =
-                info.state == BackupState::Ready && seen.insert((&info.cluster, info.parts.is_installation));
+            let is_newest = info.state == BackupState::Ready
+                && seen_series.insert((&info.cluster, info.parts.is_installation));
             let stamp = self.stamp(&info.id);
             let is_in_bucket = stamp.is_none() && archives.has_bucket();
             if self.has_recent_check(&info.id, stamp)
@@ -66,7 +68,8 @@ impl Backups {
                 continue;
             }
 
-            // `open_intact` records the verdict. An error without a verdict concerns the bucket itself.
+            // `open_intact` records whether the archive is intact. Return only errors that say nothing about
+            // the archive, because they mean that the bucket itself is failing.
             if let Err(error) = self.open_intact(&info.id)
                 && Verdict::from_error(&error).is_none()
                 && is_in_bucket
@@ -93,7 +96,7 @@ impl Backups {
     /// counts once its file is back, for example after a disk was mounted again.
     pub(super) fn is_corrupt(&self, id: &str) -> bool {
         let had_file = match self.checks.lock().get(id) {
-            Some(Check { verdict: Verdict::Corrupt(_), stamp, .. }) => stamp.is_some(),
+            Some(ArchiveCheck { verdict: Verdict::Corrupt(_), stamp, .. }) => stamp.is_some(),
             _ => return false,
         };
         had_file || self.stamp(id).is_none()
@@ -106,15 +109,16 @@ impl Backups {
 
         let mut corrupt = Vec::new();
         for info in backups.iter().filter(|info| info.state == BackupState::Damaged) {
-            if let Some(Check { verdict: Verdict::Corrupt(message), .. }) = checks.get(&info.id) {
+            if let Some(ArchiveCheck { verdict: Verdict::Corrupt(message), .. }) = checks.get(&info.id) {
                 corrupt.push((info.id.clone(), message.clone()));
             }
         }
         corrupt
     }
 
-    /// Returns the number of backups that need root keys that the daemon doesn't have. Also returns the ID of
-    /// the first backup of the installation after those backups, whose key ring contains the previous keys.
+    /// Returns how many backups were created under root keys that the daemon doesn't have. Also returns the
+    /// ID of the first whole-installation backup that follows them. That backup contains the missing keys, as
+    /// previous keys in its key ring.
     pub fn under_other_keys(&self) -> (usize, Option<String>) {
         let mut backups = self.list(None);
         backups.retain(|info| info.state == BackupState::Ready);
@@ -133,7 +137,8 @@ impl Backups {
         (count, next_installation_backup.map(|info| info.id.clone()))
     }
 
-    /// Returns the newest usable backup that contains `part`. Checks local archives that have no verdict yet.
+    /// Returns the newest usable backup that contains `part`: a cluster, an AWS API's records, or the
+    /// configuration files. Verifies local archives that have changed or haven't been checked yet.
     pub fn newest_with(&self, part: &Part) -> Option<Arc<BackupInfo>> {
         let backups = self.list(None);
         let newest_first = backups.iter().rev();
@@ -150,7 +155,7 @@ impl Backups {
         }
     }
 
-    /// Returns the newest usable backup of the installation from which the named file isn't missing.
+    /// Returns the newest usable whole-installation backup that doesn't list the named file as missing.
     pub fn newest_with_file(&self, name: &str) -> Option<Arc<BackupInfo>> {
         self.first_usable(lineage::backups_with_file(&self.list(None), name))
     }
@@ -200,7 +205,8 @@ impl Backups {
 
         let verdict = match &result {
             Ok(_) => Some(Verdict::Intact),
-            // If a root key has changed, the archive isn't at fault, and must not be reported for deletion.
+            // If a root key file has changed, record nothing. The archive may be intact, and reporting it as
+            // corrupt could lead a user to delete it.
             Err(_) if self.keys().changed().is_some() => None,
             Err(error) => Verdict::from_error(error),
         };
@@ -209,7 +215,7 @@ impl Backups {
         if let Verdict::Corrupt(message) = &verdict {
             tracing::error!("{id} is damaged: {message}");
         }
-        self.checks.lock().insert(id.to_owned(), Check { checked_at: Instant::now(), stamp, verdict });
+        self.checks.lock().insert(id.to_owned(), ArchiveCheck { checked_at: Instant::now(), stamp, verdict });
         result
     }
 
@@ -227,6 +233,7 @@ impl Verdict {
             BackupError::Archive(ClusterError::OtherBackupKeys) => return Some(Self::OtherKeys),
             BackupError::Archive(_) | BackupError::ArchiveMissing { .. } => true,
             BackupError::Bucket(error) => error.is_not_found(),
+            // An error without an OS code means that the path isn't a regular file.
             BackupError::File(FileError::Read { error, .. }) => {
                 error.raw_os_error().is_none()
                     || files::is_device_error(error)

@@ -1,5 +1,8 @@
-//! Reconciles the inventory with the backups. Backups show which parts an installation must have, so they can
-//! rebuild a lost inventory, and bring an outdated one up to date.
+//! Reconciles the [`Inventory`] with the backups.
+//!
+//! The inventory lists the *parts* that a home directory must have: its clusters, the records of its AWS
+//! APIs, and its configuration files. Backups contain the same parts, so they can be used to rebuild a lost
+//! inventory, or to update an outdated one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,12 +22,12 @@ impl Backups {
         self.inventory.load(|| self.inventory_from_backups());
     }
 
-    /// Compares the catalog with the inventory when the daemon starts, because either may have been replaced
-    /// by an older copy. Records that backups were lost, or updates the inventory from backups that it
-    /// doesn't know.
+    /// Compares the list of backups with the inventory when the daemon starts, because either may have been
+    /// replaced by an older copy. If the inventory's newest backup is gone, records the loss. If there are
+    /// newer backups, updates the inventory from them. Before that, recreates any lost entries in the list.
     pub fn compare_with_inventory(&self) {
         self.recover_lost_entries();
-        // With etcd, other machines add and delete backups, so a difference proves nothing.
+        // With etcd, skip the comparison. Other machines add and delete backups, so differences are normal.
         if self.uses_etcd() {
             return;
         }
@@ -43,7 +46,7 @@ impl Backups {
         self.record_newest_backup();
     }
 
-    /// Adds the parts and the revisions in backups that are newer than the inventory.
+    /// Updates the inventory with the parts and the revisions in `newer_backups`, which it doesn't know yet.
     fn update_inventory_from(&self, newer_backups: &[Arc<BackupInfo>]) {
         if !newer_backups.iter().any(|info| info.is_ready_original()) {
             return;
@@ -52,7 +55,7 @@ impl Backups {
         let backed_up = self.inventory_from_backups();
         self.inventory.change(|inventory| inventory.extend(backed_up));
 
-        // Only the newest backup of each part can have that part's highest revision.
+        // Read only the newest backup of each part, because it has that part's highest revision.
         let Inventory { clusters, apis, .. } = self.inventory.get();
         let parts = clusters.into_keys().map(Part::Cluster).chain(apis.into_iter().map(Part::Api));
         let newest_ids: BTreeSet<_> =
@@ -69,8 +72,8 @@ impl Backups {
         }
     }
 
-    /// Raises the inventory's revisions to those in an archive, which the stores are known to have
-    /// acknowledged.
+    /// Raises the inventory's revisions to those in an archive. The databases have certainly reached those
+    /// revisions, so a lower revision at a later start reveals a rollback.
     pub(super) fn record_revisions(&self, archive: &Archive) {
         self.inventory.change(|inventory| {
             for cluster in &archive.clusters {
@@ -105,9 +108,10 @@ impl Backups {
         });
     }
 
-    /// Returns the parts that the installation must have according to its backups.
+    /// Builds an inventory of the parts that must exist according to the backups.
     fn inventory_from_backups(&self) -> Inventory {
-        // With etcd, the catalog includes the backups of other machines, which have different local parts.
+        // With etcd, the backups can't be used for this. They include those of other machines, whose local
+        // parts this machine never had.
         if self.uses_etcd() {
             return Inventory::default();
         }
@@ -133,8 +137,9 @@ impl Backups {
         let mut inventory = Inventory::parse(archive.installation.file(Inventory::FILE)?)?;
         inventory.clusters.retain(|name, _| is_valid_cluster_name(name));
 
-        // An archive's inventory predates the archive itself. Marking all backups as unknown makes the
-        // daemon's start compare the stores with all of them.
+        // An archive's inventory predates the archive itself, so its revisions may be outdated. Clear its
+        // newest backup, so that `compare_with_inventory` treats all backups as newer and takes their
+        // revisions.
         if let Some(newest_backup) = &mut inventory.newest_backup {
             newest_backup.clear();
         }
@@ -142,14 +147,15 @@ impl Backups {
     }
 }
 
-/// Returns the parts that an archive doesn't contain, although its installation should have had them.
+/// Returns the parts that are missing from an archive, although they should have existed when it was created.
 pub fn missing_parts(installation: &Installation) -> Inventory {
     let listed =
         installation.file(Inventory::FILE).and_then(|file| Inventory::parse(file)).unwrap_or_default();
 
     let mut missing = parse_missing_parts(&installation.missing);
     for (name, cluster) in &mut missing.clusters {
-        // The archive may come from an untrusted source, and the serial number is printed in messages.
+        // Accept only hexadecimal digits, because the archive may come from an untrusted source, and the
+        // serial number is printed in messages.
         if let Some(serial) = listed.serial(name)
             && serial.bytes().all(|digit| digit.is_ascii_hexdigit())
         {
@@ -172,12 +178,12 @@ fn contains_file(installation: &Installation, file: ListedFile) -> bool {
         || installation.file(file.name()).is_some()
 }
 
-/// Returns the clusters and APIs that catalog entries mention, going back to the newest backup of the
-/// installation. `backups` must be sorted oldest first.
+/// Returns the clusters and APIs that are mentioned in the newest whole-installation backup and in all later
+/// backups. Doesn't read any archive. `backups` must be sorted oldest first.
 pub(super) fn inventory_from_entries(backups: &[Arc<BackupInfo>]) -> Inventory {
     let mut inventory = Inventory::default();
     for info in backups.iter().rev() {
-        // An old entry of a single cluster doesn't record whether that cluster was deleted afterward.
+        // Skip an old backup of a single cluster, because it doesn't record whether that cluster was deleted.
         if is_before_format_5(info) && !info.parts.is_installation {
             continue;
         }
@@ -220,17 +226,19 @@ fn was_deleted(backups: &[Arc<BackupInfo>], name: &str) -> bool {
         return false;
     };
 
-    // Old entries have no `is_final`, so a backup for the removal of a node may have been the last one.
+    // Old backups have no `is_final`. If one was created for the removal of a node, assume that this was the
+    // cluster's last node.
     let may_be_final = is_before_format_5(newest) && newest.reason == BackupReason::NodeRemoved;
     newest.cluster == name && (newest.parts.is_final || may_be_final)
 }
 
-/// Returns whether an entry predates format 5, which added the serial number of each cluster.
+/// Returns whether a backup predates storage format 5, which added the serial number of each cluster.
 fn is_before_format_5(info: &BackupInfo) -> bool {
     info.parts.serials.is_empty() && !info.cluster.is_empty()
 }
 
 /// Validates a cluster name from a backup, because the name becomes part of a path.
 fn is_valid_cluster_name(name: &str) -> bool {
+    // Only the name matters here, but the options also need a node number.
     RestoreOptions::new(name, [0]).check().is_ok()
 }

@@ -1,10 +1,16 @@
 //! Creates, stores, verifies and deletes the backups of a home directory.
 //!
-//! A backup consists of an encrypted *archive* and a catalog *entry* with its properties. Messages and file
-//! names call an archive an "image". [`Backups`] is the entry point, and the modules add its methods:
+//! A backup consists of an encrypted *archive* and a catalog *entry* with its properties. The archive's file
+//! is named `ID.image`, and messages also use that word.
+//!
+//! A backup covers one cluster, or a whole *installation*: all *parts* of a home directory. A part is a
+//! cluster, the records of one AWS API, or the configuration files. The *inventory* lists the parts that must
+//! exist, and the newest backup of each listed part never expires.
+//!
+//! [`Backups`] is the entry point, and the modules add its methods:
 //!
 //! - `creation` writes archives and `opened_archive` reads them, in the format of
-//!   [`strongroom_cluster::Image`].
+//!   [`strongroom_cluster::Archive`].
 //! - `archive_store` keeps archives in `backups/` in the home directory, or in an S3 `bucket`.
 //! - `catalog` keeps the entries in the same directory, and shares them with other machines through etcd.
 //! - `policy` decides when backups are created and when they expire, and `health` finds corrupt archives.
@@ -45,7 +51,7 @@ use strongroom_store::Store;
 
 use bucket::Bucket;
 use catalog::Catalog;
-use health::Check;
+use health::ArchiveCheck;
 use replication::LastRequest;
 
 pub use archive_file::ArchiveFile;
@@ -66,10 +72,11 @@ pub struct Backups {
     catalog: Catalog,
     policy: BackupPolicy,
     /// The most recent check of each archive, by backup ID.
-    checks: Mutex<BTreeMap<String, Check>>,
+    checks: Mutex<BTreeMap<String, ArchiveCheck>>,
     /// The clusters whose backups expire by the rules of the CloudHSM API instead of by `policy`.
     delegated_clusters: Mutex<BTreeSet<String>>,
-    /// The most recent request for each archive that only other machines can have, by backup ID.
+    /// For each archive that this machine is missing, its most recent request to other machines, by backup
+    /// ID.
     last_requests: Mutex<BTreeMap<String, LastRequest>>,
 }
 
@@ -97,18 +104,20 @@ impl Backups {
         &self.home
     }
 
-    /// Returns the inventory, whose parts determine which backups must be kept.
+    /// Returns the inventory, which determines which backups must be kept.
     pub const fn inventory(&self) -> &Arc<InventoryFile> {
         &self.inventory
     }
 
     /// Returns the IDs of the backups that must not expire, because each is the newest backup of some part.
     pub fn needed(&self) -> BTreeSet<String> {
-        self.needed_among(&self.list(None))
+        self.protected_ids(&self.list(None))
     }
 
-    fn needed_among(&self, backups: &[Arc<BackupInfo>]) -> BTreeSet<String> {
-        lineage::needed(backups, &self.inventory.get(), self.catalog.archives().other_machines().is_some())
+    fn protected_ids(&self, backups: &[Arc<BackupInfo>]) -> BTreeSet<String> {
+        let inventory = self.inventory.get();
+        let is_shared = self.catalog.archives().other_machines().is_some();
+        lineage::protected_ids(backups, &inventory, is_shared)
     }
 
     /// Records that a cluster was deleted, so that its last backup can expire like any other backup.
@@ -167,18 +176,26 @@ impl Backups {
         backups
     }
 
-    /// Copies a backup. With `target`, writes the archive to that file, and returns the original's entry.
-    /// Otherwise adds a copy to the catalog, and returns the copy's entry. Copies don't expire.
+    /// Copies a backup. With `target`, exports the archive to that file, and returns the original's entry.
+    /// Otherwise adds a copy to the catalog, and returns the copy's entry.
     pub fn copy(&self, id: &str, target: Option<&Path>) -> Result<BackupInfo, BackupError> {
-        let original = self.catalog.ready(id)?;
-        let archive = self.open_intact(id)?;
-        if let Some(path) = target {
-            self.catalog.archives().export(id, &archive, path)?;
-            return Ok(original);
+        match target {
+            Some(path) => self.export(id, path),
+            None => self.copy_in_catalog(id),
         }
+    }
 
-        // The copy keeps the original's `number`, because its content is no newer. Otherwise a cluster
-        // without nodes, which is restored from its newest backup, would come back with outdated content.
+    fn export(&self, id: &str, target: &Path) -> Result<BackupInfo, BackupError> {
+        let info = self.catalog.find_active(id)?;
+        let archive = self.open_intact(id)?;
+        self.catalog.archives().export(id, &archive, target)?;
+        Ok(info)
+    }
+
+    fn copy_in_catalog(&self, id: &str) -> Result<BackupInfo, BackupError> {
+        let original = self.catalog.find_active(id)?;
+        let archive = self.open_intact(id)?;
+
         let now = SystemClock::since_epoch();
         let copy = BackupInfo {
             id: catalog::new_id(),
@@ -186,8 +203,14 @@ impl Backups {
             millis: subsec_millis(now),
             reason: BackupReason::Copied,
             source: Some(original.id.clone()),
+            // This flag is the user's choice. The policy exempts all copies anyway, because they have a
+            // `source`.
             never_expires: false,
             origin: None,
+            // Keep the original's position in the order of backups, because the content is no newer. A
+            // cluster without nodes is restored from its newest backup, and must not come back with outdated
+            // content.
+            number: original.number,
             ..original
         };
         self.add_copy(&copy, &archive)?;
@@ -197,7 +220,7 @@ impl Backups {
     /// Copies a backup for the CloudHSM API: to an account and a region, or for a new cluster. The copy keeps
     /// the original's creation time.
     pub fn copy_for(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, BackupError> {
-        let original = self.catalog.ready(id)?;
+        let original = self.catalog.find_active(id)?;
         let archive = self.open_intact(id)?;
 
         let copy = BackupInfo {
@@ -205,6 +228,8 @@ impl Backups {
             reason: BackupReason::Copied,
             source: Some(original.id.clone()),
             never_expires: false,
+            // Unlike in `copy_in_catalog`, a new number is safe. The API never restores the original's
+            // cluster from a backup that has an `origin`.
             number: self.catalog.next_number(),
             origin: Some(origin),
             ..original
@@ -217,7 +242,7 @@ impl Backups {
         let archives = self.catalog.archives();
         let write_error = archives.write_error(&info.id);
 
-        let mut draft = archives.draft().map_err(&write_error)?;
+        let mut draft = archives.create_draft().map_err(&write_error)?;
         let mut source = archive.rewound().map_err(&write_error)?;
         io::copy(&mut source, &mut draft).map_err(&write_error)?;
         self.catalog.add(info, draft)
@@ -236,12 +261,13 @@ impl Backups {
 
     /// Schedules the deletion of a backup for the time `at`.
     pub fn delete_at(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
-        self.catalog.delete(id, at)
+        self.catalog.schedule_deletion(id, at)
     }
 
-    /// Schedules the deletion of a backup for seven days after `now`.
+    /// Schedules the deletion of a backup for seven days after `now`. Until then, [`Self::undelete`] can
+    /// cancel the deletion.
     pub fn delete(&self, id: &str, now: u64) -> Result<BackupInfo, BackupError> {
-        self.catalog.delete(id, now + policy::DELETION_WINDOW)
+        self.catalog.schedule_deletion(id, now + policy::DELETION_DELAY_SECS)
     }
 
     /// Cancels the scheduled deletion of a backup. A backup that is past its retention is also exempted from
@@ -253,9 +279,9 @@ impl Backups {
         })
     }
 
-    /// Sets whether a backup is exempt from the retention policy.
-    pub fn keep(&self, id: &str, forever: bool) -> Result<BackupInfo, BackupError> {
-        self.catalog.keep(id, forever)
+    /// Exempts a backup from the retention policy, or ends that exemption if `never_expires` is false.
+    pub fn keep(&self, id: &str, never_expires: bool) -> Result<BackupInfo, BackupError> {
+        self.catalog.set_never_expires(id, never_expires)
     }
 
     /// Returns the time between scheduled backups of a cluster, in seconds.
@@ -268,8 +294,9 @@ impl Backups {
         let info = cluster.info();
         let mut backups = self.list(None);
 
-        // A cluster of the CloudHSM API may have existed before under another serial number, so all backups
-        // with its name count as its own.
+        // A cluster of the CloudHSM API may have existed before under another serial number. The policy
+        // selects backups by serial number, so pass it all backups with the cluster's name under the current
+        // number.
         if self.is_delegated(&info.name) {
             backups.retain(|backup| backup.cluster == info.name);
             for backup in &mut backups {
@@ -293,13 +320,14 @@ impl Backups {
             return Ok(());
         }
 
-        // A backup of the installation embeds these archives, and must not wait for the bucket, so they stay
-        // cached.
         let backups = self.catalog.list();
+        // Keep cached copies of the archives that a backup of the installation embeds, so that creating such
+        // a backup never waits for the bucket.
         let cached_ids = BTreeSet::from_iter(self.cloudhsm_api_backups().iter().map(|info| info.id.clone()));
 
         for BackupInfo { id, .. } in backups.iter().map(Arc::as_ref) {
-            if archives.move_to_bucket(id)? {
+            let is_moved = archives.move_to_bucket(id)?;
+            if is_moved {
                 tracing::info!("{id} is in the bucket");
             }
             if !cached_ids.contains(id) {
@@ -307,6 +335,7 @@ impl Backups {
             }
         }
 
+        // Download the archives that should be cached but aren't.
         for id in cached_ids.iter().filter(|id| archives.open_cached(id).is_none()) {
             match self.open_intact(id) {
                 Ok(download) => archives.cache(id, download)?,
@@ -323,24 +352,28 @@ impl Backups {
     /// the system clock.
     pub fn sweep(&self, now: u64) -> Result<(), BackupError> {
         let mut backups = self.list(None);
-        let needed = self.needed_among(&backups);
+        let protected_ids = self.protected_ids(&backups);
+
+        // The CloudHSM API decides when its clusters' backups expire, so only carry out their scheduled
+        // deletions.
         let delegated = self.delegated_clusters.lock().clone();
         backups
             .retain(|info| info.state == BackupState::PendingDeletion || !delegated.contains(&info.cluster));
 
-        let expired = BTreeSet::from_iter(self.policy.expired(&backups, now, &needed));
+        let expired = BTreeSet::from_iter(self.policy.expired(&backups, now, &protected_ids));
         for info in backups.iter().filter(|info| expired.contains(&info.id)) {
             if info.state == BackupState::PendingDeletion {
                 self.purge(info)?;
             } else {
-                self.catalog.expire(&info.id, now + policy::DELETION_WINDOW)?;
+                self.catalog.expire(&info.id, now + policy::DELETION_DELAY_SECS)?;
             }
         }
         Ok(())
     }
 
     fn purge(&self, info: &BackupInfo) -> Result<(), BackupError> {
-        // If the inventory still named this backup as the newest, the next start would report it as lost.
+        // Update the inventory first. If it still named this backup as the newest, the next start would
+        // report the backup as lost.
         self.record_newest_backup();
 
         let is_purged = self

@@ -15,7 +15,7 @@ pub(super) fn backups_with_cluster<'a>(
     name: &'a str,
     serial: Option<&'a str>,
 ) -> impl Iterator<Item = &'a Arc<BackupInfo>> {
-    // The CloudHSM API never reuses a cluster ID, so the names of its clusters are unique.
+    // The CloudHSM API never reuses a cluster ID, so for its clusters, the name alone identifies the backups.
     let is_name_unique = is_managed_cluster(name);
     // This becomes true at the first backup of another cluster with the same name.
     let mut has_reached_other_cluster = false;
@@ -33,14 +33,14 @@ pub(super) fn backups_with_cluster<'a>(
             return serial == backed_up_serial;
         }
 
-        // If either serial number is unknown, only the order helps. Deleting a cluster creates a final
-        // backup, so that backup and all older ones belong to a previous cluster.
+        // If either serial number is unknown, rely on the order of the backups. Deleting a cluster creates a
+        // final backup, so that backup and all older ones belong to a previous cluster.
         has_reached_other_cluster |= info.parts.is_final && info.cluster == name;
         !has_reached_other_cluster
     })
 }
 
-/// Returns the backups of the installation from which the named file isn't missing, newest first.
+/// Returns the whole-installation backups that don't list the named file as missing, newest first.
 pub(super) fn backups_with_file<'a>(
     backups: &'a [Arc<BackupInfo>],
     name: &'a str,
@@ -51,10 +51,10 @@ pub(super) fn backups_with_file<'a>(
         .filter(move |info| info.parts.is_installation && info.parts.missing.iter().all(|part| part != name))
 }
 
-/// Returns the IDs of the backups that must not expire: the newest usable backup of each listed cluster, of
-/// each API, and of each listed file that users maintain. `is_shared` is true if other machines share the
-/// catalog.
-pub(super) fn needed(
+/// Returns the IDs of the backups that must not expire. These are the newest usable backup of each cluster in
+/// the [`Inventory`], of each AWS API, and of each configuration or password file in the inventory.
+/// `is_shared` is true if other machines share the list of backups.
+pub(super) fn protected_ids(
     backups: &[Arc<BackupInfo>],
     inventory: &Inventory,
     is_shared: bool,
@@ -64,8 +64,8 @@ pub(super) fn needed(
         clusters.insert((name.as_str(), inventory.serial(name)));
     }
 
-    // This machine's inventory doesn't list the local clusters of other machines, so every backed-up cluster
-    // counts unless a backup shows its deletion.
+    // This machine's inventory doesn't list the local clusters of other machines. To protect their backups,
+    // add every cluster that appears in a backup, unless a final backup shows that it was deleted.
     if is_shared {
         let deleted_serials =
             BTreeSet::from_iter(backups.iter().filter(|info| info.parts.is_final).map(|info| &info.serial));
@@ -76,16 +76,16 @@ pub(super) fn needed(
         }
     }
 
-    let mut needed = Vec::new();
+    let mut protected = Vec::new();
     for (name, serial) in clusters {
-        needed.extend(backups_with_cluster(backups, name, serial).find(|info| info.is_ready_original()));
+        protected.extend(backups_with_cluster(backups, name, serial).find(|info| info.is_ready_original()));
     }
     for api in AwsApi::ALL {
-        needed.extend(backups.iter().rfind(|info| info.is_ready_original() && info.has_api(api.name())));
+        protected.extend(backups.iter().rfind(|info| info.is_ready_original() && info.has_api(api.name())));
     }
     for file in ListedFile::OF_USERS.into_iter().filter(|file| inventory.files.contains(file)) {
-        needed.extend(backups_with_file(backups, file.name()).find(|info| info.is_ready_original()));
+        protected.extend(backups_with_file(backups, file.name()).find(|info| info.is_ready_original()));
     }
 
-    needed.into_iter().map(|info| info.id.clone()).collect()
+    protected.into_iter().map(|info| info.id.clone()).collect()
 }

@@ -1,4 +1,5 @@
-//! This machine's list of backups. Each backup's entry is stored as `backups/ID.json`, and cached in memory.
+//! This machine's list of backups. Each backup has an *archive* with its content, and an *entry* with its
+//! properties. An entry is stored as `backups/ID.json`, and is cached in memory.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -28,10 +29,10 @@ pub(super) struct LocalList {
     /// The entries, by backup ID. They are reference-counted because the scheduler and `strongroom status`
     /// list them several times a second.
     entries: Mutex<BTreeMap<String, Arc<BackupInfo>>>,
-    /// The highest number that any backup has been given.
+    /// The highest sequence number that has been assigned to a backup.
     last_number: AtomicU64,
     /// The IDs of the archives whose entries were missing or corrupt when the list was opened.
-    pub(super) unlisted: Vec<String>,
+    pub(super) unlisted_archives: Vec<String>,
 }
 
 impl LocalList {
@@ -47,7 +48,7 @@ impl LocalList {
             let id = path.file_stem().and_then(OsStr::to_str).unwrap_or_default().to_owned();
 
             match path.extension().and_then(OsStr::to_str) {
-                // The daemon was killed while it wrote this temporary file.
+                // Delete a temporary file, which a killed daemon has left behind.
                 Some("new") => files::remove(&path).map_err(|error| HomeError::io("remove", &path, error))?,
                 Some("json") => match read_entry(&path) {
                     Ok(info) => {
@@ -65,7 +66,8 @@ impl LocalList {
             }
         }
 
-        // An entry of a later format isn't lost, so it must not be recreated from its archive.
+        // Keep only the archives whose entries are lost, which will be recreated. An entry that a later
+        // version wrote isn't lost, and must not be overwritten.
         archive_ids.retain(|id| !entries.contains_key(id) && !later_format_ids.contains(id));
         let last_number = entries.values().map(|info| info.number).max().unwrap_or(0);
 
@@ -74,12 +76,12 @@ impl LocalList {
             archives: ArchiveStore::new(directory, bucket),
             entries: Mutex::new(entries),
             last_number: AtomicU64::new(last_number),
-            unlisted: archive_ids,
+            unlisted_archives: archive_ids,
         })
     }
 
     /// Returns all backups, oldest first. They are ordered by number, because the clock can be set back. The
-    /// creation time only breaks ties, such as between entries of early versions, which stored no numbers.
+    /// creation time only breaks ties, such as between entries from early versions, which stored no numbers.
     pub(super) fn list(&self) -> Vec<Arc<BackupInfo>> {
         let mut backups: Vec<_> = self.entries.lock().values().cloned().collect();
         backups.sort_by(|a, b| (a.number, a.created, &a.id).cmp(&(b.number, b.created, &b.id)));
@@ -123,14 +125,14 @@ impl LocalList {
         self.entries.lock().clear();
     }
 
-    /// Deletes this machine's files of an unlisted backup.
+    /// Deletes this machine's files for a backup, after [`Self::unlist`].
     pub(super) fn remove_local(&self, id: &str) -> Result<(), BackupError> {
         self.archives.remove_local(id)?;
         self.remove_entry_file(id)
     }
 
-    /// Deletes the archive of an unlisted backup, also from the bucket, and then its entry's file. After a
-    /// failure, the backup is listed again, so that a later sweep retries the deletion.
+    /// Deletes a backup's archive from the bucket and from this machine, and then its entry's file. Call this
+    /// after [`Self::unlist`]. After a failure, the backup is listed again, so that the deletion is retried.
     pub(super) fn remove_everywhere(&self, info: &BackupInfo) -> Result<(), BackupError> {
         let result = self.archives.remove(&info.id).and_then(|()| self.remove_entry_file(&info.id));
         if result.is_err() {

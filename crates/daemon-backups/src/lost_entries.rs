@@ -1,5 +1,5 @@
-//! Recreates missing or corrupt catalog entries from their archives. Without an entry, an intact archive
-//! would be overlooked when the daemon recommends a backup to restore.
+//! Recreates missing or corrupt catalog entries from their archives. An entry holds a backup's properties.
+//! Without one, an intact archive would be overlooked when the daemon recommends a backup to restore.
 
 use std::time::SystemTime;
 
@@ -14,7 +14,7 @@ impl Backups {
     /// Writes an entry for each intact archive that has none, and warns about the other unlisted archives.
     pub(super) fn recover_lost_entries(&self) {
         let mut recovered = Vec::new();
-        for id in self.catalog.unlisted() {
+        for id in self.catalog.unlisted_archives() {
             match self.rebuild_entry(id) {
                 Some(info) => recovered.push(info),
                 None => self.warn_about_unlisted_archive(id),
@@ -29,7 +29,7 @@ impl Backups {
     }
 
     fn rebuild_entry(&self, id: &str) -> Option<BackupInfo> {
-        // With etcd, only the shared list decides which backups exist.
+        // With etcd, don't rebuild anything, because only the list in etcd decides which backups exist.
         if !id.starts_with(ID_PREFIX) || self.uses_etcd() {
             return None;
         }
@@ -37,13 +37,14 @@ impl Backups {
         let opened = opened_archive::open(self.open_local_archive(id)?, Some(&self.keys()), None).ok()?;
         let derived = entry_from_archive(&opened.archive, opened.bytes);
 
-        // The header of a copy has the ID of the original backup.
+        // If the header has another ID than the file name, the archive is a copy of the backup with that ID.
         let source = if derived.id == id { None } else { Some(derived.id.clone()) };
         // The lost entry may have exempted the backup from expiration, so the new entry does, too.
         Some(BackupInfo { id: id.to_owned(), source, never_expires: true, ..derived })
     }
 
-    /// Adds a rebuilt entry to the catalog, numbered to follow the last backup that was created before it.
+    /// Adds a rebuilt entry to the catalog. Its sequence number follows that of the last backup created
+    /// before it.
     fn relist(&self, mut info: BackupInfo) {
         let order = self.creation_order(&info);
         let previous = self.list(None).into_iter().rfind(|listed| self.creation_order(listed) <= order);

@@ -1,4 +1,7 @@
-//! Finds the root keys that open an archive, verifies the archive, and summarizes its content.
+//! Finds the root keys that open a backup archive, verifies the archive, and summarizes its content.
+//!
+//! An archive is encrypted under a *pair* of root keys, `root.key` and `maker.key`. The daemon's [`KeyRing`]
+//! has its current pair and all previous ones. A user can supply another pair, as `user_keys`.
 
 use std::io::{Read, Seek};
 use std::path::Path;
@@ -13,12 +16,14 @@ use super::{ArchiveFile, BackupError, Backups};
 
 /// The number of bytes of the stack that [`wiping_stack`] overwrites.
 const WIPED_STACK_SIZE: usize = 128 * 1024;
+/// The result of [`SealedArchive::matching_keys`] if the header names both keys of a pair.
+const BOTH_KEYS_MATCH: [bool; 2] = [true, true];
 
 /// An archive that was decrypted and verified completely.
 pub struct OpenedArchive {
     /// The archive's content.
     pub archive: Archive,
-    /// The key ring that the installation had when it created the archive.
+    /// The key ring that the daemon had when it created the archive.
     pub keys: KeyRing,
     /// The size of the archive's file, in bytes.
     pub bytes: u64,
@@ -42,7 +47,8 @@ impl Backups {
         source: &BackupSource,
         user_keys: Option<&Arc<RootKeys>>,
     ) -> Result<OpenedArchive, BackupError> {
-        // Only a listed backup that is opened with the daemon's own keys counts as a health check.
+        // Record the outcome as a health check only for a listed backup and the daemon's own keys. A failure
+        // with the user's keys says nothing about the archive.
         if let BackupSource::Id(id) = source
             && user_keys.is_none()
         {
@@ -111,7 +117,8 @@ impl Backups {
 /// Calls `work`, and then overwrites the part of the stack that `work` has used. Encryption and decryption
 /// leave blocks of plaintext on the stack, and an archive contains saved passwords.
 pub fn wiping_stack<T>(work: impl FnOnce() -> T) -> T {
-    // Neither function may be inlined, so that both stack frames start at the same address.
+    // `call` and `wipe` must not be inlined. Their stack frames then start at the same address, so that the
+    // array in `wipe` covers the memory that `work` has used.
     #[inline(never)]
     fn call<T>(work: impl FnOnce() -> T) -> T {
         work()
@@ -136,8 +143,8 @@ fn derive_backup_roots(root: &SealingKey, maker: &SealingKey) -> BackupRoots {
     BackupRoots::new(&maker.to_bytes(), &root.derive("backup service root").to_bytes())
 }
 
-/// Decrypts and verifies an archive with the key pair that its header names: a pair in `ring`, or
-/// `user_keys`.
+/// Decrypts and verifies an archive. Uses the first key pair that matches the archive's header, from `ring`
+/// or else `user_keys`.
 pub(super) fn open(
     file: ArchiveFile,
     ring: Option<&KeyRing>,
@@ -161,10 +168,10 @@ pub(super) fn open(
 
 /// Returns the error for an archive that no pair in `ring` opens.
 fn unknown_keys_error(archive: &SealedArchive<impl Read + Seek>, ring: Option<&KeyRing>) -> BackupError {
-    // If the header has the IDs of both keys of a pair, and the pair still doesn't fit, the header was
-    // modified.
+    // If the header has the IDs of both keys in a pair, and the pair still doesn't open the archive, the
+    // header was modified. Report that instead of unknown keys.
     let mut pairs = ring.into_iter().flat_map(KeyRing::pairs);
-    match pairs.find(|pair| archive.matching_keys(&backup_roots(pair)) == Some([true, true])) {
+    match pairs.find(|pair| archive.matching_keys(&backup_roots(pair)) == Some(BOTH_KEYS_MATCH)) {
         Some(pair) => wrong_keys_error(archive, pair),
         None => ClusterError::OtherBackupKeys.into(),
     }
@@ -178,7 +185,7 @@ fn wrong_keys_error(archive: &SealedArchive<impl Read + Seek>, keys: &RootKeys) 
 
     // The array says whether `maker.key` and `root.key` match, in that order.
     match archive.matching_keys(&backup_roots(keys)) {
-        Some([true, true]) => {
+        Some(BOTH_KEYS_MATCH) => {
             ClusterError::Backup("its header was modified: use another copy".to_owned()).into()
         }
         Some([true, false]) => BackupError::WrongKeys("it was made with another root.key"),

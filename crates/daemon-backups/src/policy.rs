@@ -1,6 +1,8 @@
-//! Decides when backups are created and when they expire.
+//! Decides when backups are created and when they expire. A backup covers one cluster, or the whole
+//! *installation*: all clusters, AWS API records and configuration files.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use serde::Deserialize;
@@ -11,7 +13,10 @@ use super::BucketConfig;
 
 /// The time between scheduling a backup's deletion and deleting it, in seconds. Until then, a user can cancel
 /// the deletion.
-pub(super) const DELETION_WINDOW: u64 = 7 * SECONDS_PER_DAY;
+pub(super) const DELETION_DELAY_SECS: u64 = 7 * SECONDS_PER_DAY;
+/// The retention periods that CloudHSM allows, in days.
+const RETENTION_DAYS_RANGE: RangeInclusive<u32> = 7..=379;
+const SECONDS_PER_HOUR: u64 = 3600;
 
 /// The schedule and the retention of backups: the section `[backups]` of the daemon's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -42,7 +47,7 @@ impl BackupPolicy {
     /// Checks that `retention_days` is in the range that CloudHSM allows.
     pub fn validate(&self) -> Result<(), RetentionError> {
         let days = self.retention_days;
-        if (7..=379).contains(&days) { Ok(()) } else { Err(RetentionError(days)) }
+        if RETENTION_DAYS_RANGE.contains(&days) { Ok(()) } else { Err(RetentionError(days)) }
     }
 
     /// Returns the reason to back up the cluster with this serial number, or `None` if it needs no backup.
@@ -74,11 +79,12 @@ impl BackupPolicy {
 
     /// Returns the time between scheduled backups of a cluster, in seconds.
     pub(super) fn interval(&self) -> u64 {
-        u64::from(self.every_hours) * 3600
+        u64::from(self.every_hours) * SECONDS_PER_HOUR
     }
 
     fn is_recent(&self, info: &BackupInfo, now: u64) -> bool {
-        // A backup from far in the future was created with a wrong clock, and must not suspend the schedule.
+        // Use the absolute difference. A backup from far in the future was created with a wrong clock, and
+        // must not suspend the schedule.
         info.state != BackupState::Damaged && now.abs_diff(info.created) < self.interval()
     }
 
@@ -87,12 +93,12 @@ impl BackupPolicy {
     }
 
     /// Returns the IDs of the backups that have expired, or whose deletion time has passed. The backups in
-    /// `needed` don't expire, nor do the [`last_backups`]. `backups` must be sorted oldest first.
+    /// `protected_ids` don't expire, nor do the [`last_backups`]. `backups` must be sorted oldest first.
     pub(super) fn expired(
         &self,
         backups: &[Arc<BackupInfo>],
         now: u64,
-        needed: &BTreeSet<String>,
+        protected_ids: &BTreeSet<String>,
     ) -> Vec<String> {
         let last_backups = last_backups(backups);
 
@@ -101,9 +107,10 @@ impl BackupPolicy {
                 return info.delete_at.is_some_and(|at| now >= at);
             }
 
+            let is_copy = info.source.is_some();
             let is_exempt = info.never_expires
-                || info.source.is_some()
-                || needed.contains(&info.id)
+                || is_copy
+                || protected_ids.contains(&info.id)
                 || last_backups.contains(&info.id);
             !is_exempt && self.is_past_retention(info, now)
         });
@@ -111,8 +118,8 @@ impl BackupPolicy {
     }
 }
 
-/// Returns the IDs of the last complete backup of the installation, and of the last backup of each cluster
-/// that wasn't deleted.
+/// Returns the IDs of each existing cluster's last backup, and of the last whole-installation backup from
+/// which nothing is missing.
 fn last_backups(backups: &[Arc<BackupInfo>]) -> BTreeSet<&String> {
     let mut last_complete = None;
     let mut last_by_serial = BTreeMap::new();
@@ -123,8 +130,8 @@ fn last_backups(backups: &[Arc<BackupInfo>]) -> BTreeSet<&String> {
         }
     }
 
-    // Only a final backup proves that a cluster was deleted. A cluster's absence from the inventory doesn't,
-    // because the inventory may have been rebuilt.
-    let of_existing_clusters = last_by_serial.into_values().filter(|info| !info.parts.is_final);
-    of_existing_clusters.chain(last_complete).map(|info| &info.id).collect()
+    // Treat a cluster as deleted only if its last backup is marked as final. The daemon's list of clusters
+    // (the inventory) isn't reliable enough for this, because it may have been lost and rebuilt.
+    let last_of_each_cluster = last_by_serial.into_values().filter(|info| !info.parts.is_final);
+    last_of_each_cluster.chain(last_complete).map(|info| &info.id).collect()
 }

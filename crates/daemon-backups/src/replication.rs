@@ -13,8 +13,8 @@ use super::{BackupError, Backups};
 const MAX_COPIED_SIZE: u64 = 64 * 1024 * 1024;
 /// The delay before a failed request for an archive is retried with the same set of machines.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
-/// The delay between checks that another machine still has an archive that is too large to copy.
-const PROBE_DELAY: Duration = Duration::from_secs(3600);
+/// The interval between checks that another machine still has an archive that is too large to copy.
+const PROBE_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The most recent request for an archive that this machine doesn't have.
 pub(super) struct LastRequest {
@@ -35,7 +35,7 @@ impl LastRequest {
 }
 
 impl Backups {
-    /// Copies at most one archive that only other machines have. If that archive is too large to copy, only
+    /// Copies at most one missing archive from another machine. If that archive is too large to copy, only
     /// checks that another machine has it.
     pub fn copy_from_others(&self) {
         let Some(others) = self.catalog.archives().other_machines() else { return };
@@ -50,17 +50,17 @@ impl Backups {
 
         let request = LastRequest {
             finished_at: Instant::now(),
-            delay: if result.is_ok() { PROBE_DELAY } else { RETRY_DELAY },
+            delay: if result.is_ok() { PROBE_INTERVAL } else { RETRY_DELAY },
             daemons,
             is_unavailable: matches!(result, Err(BackupError::MachineUnreachable { .. })),
         };
         self.last_requests.lock().insert(id.clone(), request);
     }
 
-    /// Returns the IDs of the backups whose archives no running machine has, oldest first.
+    /// Returns the IDs of the backups whose archives aren't on any running machine, oldest first.
     pub fn unavailable(&self) -> Vec<String> {
         let Some(others) = self.catalog.archives().other_machines() else { return Vec::new() };
-        // While etcd is unreachable, this machine can't know which other machines are running.
+        // Report nothing while etcd is unreachable, because this machine can't know which others are running.
         if !self.catalog.is_current() {
             return Vec::new();
         }
@@ -78,7 +78,8 @@ impl Backups {
     }
 
     /// Chooses the backup whose archive to request next: the newest that was never requested, or else the one
-    /// that has waited longest for a retry. This order keeps lost archives from starving the others.
+    /// that has waited longest for a retry. With this order, retries for lost archives can't starve the
+    /// others.
     fn next_to_request(&self, running: &BTreeSet<DaemonId>) -> Option<Arc<BackupInfo>> {
         let mut candidates = self.catalog.only_on_other_machines();
         let candidate_ids = BTreeSet::from_iter(candidates.iter().map(|info| info.id.clone()));
@@ -88,6 +89,8 @@ impl Backups {
         requests.retain(|id, _| candidate_ids.contains(id));
 
         candidates.retain(|info| requests.get(&info.id).is_none_or(|request| request.should_retry(running)));
+        // `None` sorts first, so archives that were never requested win. `rev` breaks ties in favor of the
+        // newest.
         candidates
             .into_iter()
             .rev()

@@ -1,8 +1,8 @@
 //! The list of backups in etcd, which all machines share.
 //!
 //! Each machine also keeps the whole list in its home directory, so that it can read its backups while etcd
-//! is unreachable. A deleted backup stays in etcd as a tombstone: a record with an empty value. Otherwise a
-//! machine that missed the deletion would publish the backup again.
+//! is unreachable. A deleted backup stays in etcd as a tombstone: a record with an empty value. Without the
+//! tombstone, a machine that missed the deletion would publish the backup again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -65,7 +65,8 @@ impl RecordSet for SharedList {
                     self.local.put(*info)?;
                 }
             }
-            // The machine that deletes a backup removes the files later, outside the lock.
+            // Only remove the entry from memory. The caller deletes the files, which for a deletion on this
+            // machine happens after the list is unlocked.
             Change::Deleted(id) => {
                 self.local.unlist(&id);
                 self.published_ids.insert(id);
@@ -78,7 +79,7 @@ impl RecordSet for SharedList {
         let id = String::from_utf8_lossy(&write.key).into_owned();
         let value = write.value.unwrap_or_default();
 
-        // Another machine has deleted the backup, so this machine removes its own files, too.
+        // A tombstone means that another machine has deleted the backup, so remove this machine's files, too.
         if value.is_empty() {
             self.apply(Change::Deleted(id.clone()))?;
             return self.local.remove_local(&id);

@@ -12,8 +12,8 @@ use strongroom_store::MemoryStore;
 
 use super::catalog::{Catalog, new_id};
 use super::inventory::inventory_from_entries;
-use super::lineage::{backups_with_cluster, needed};
-use super::policy::{BackupPolicy, DELETION_WINDOW};
+use super::lineage::{backups_with_cluster, protected_ids};
+use super::policy::{BackupPolicy, DELETION_DELAY_SECS};
 use super::{BackupError, Backups};
 
 const DAY: u64 = 24 * 3600;
@@ -41,7 +41,7 @@ fn backup(serial: &str, created: u64) -> BackupInfo {
 }
 
 fn add(catalog: &Catalog, info: &BackupInfo, image: &[u8]) -> Result<(), BackupError> {
-    let mut draft = catalog.archives().draft().unwrap();
+    let mut draft = catalog.archives().create_draft().unwrap();
     std::io::Write::write_all(&mut draft, image).unwrap();
     catalog.add(info, draft)
 }
@@ -150,8 +150,8 @@ fn catalog_survives_restart() {
     let (first, second) = (backup("mine", 2), backup("mine", 1));
     add(&catalog, &first, b"image one").unwrap();
     add(&catalog, &second, b"image two").unwrap();
-    catalog.delete(&first.id, 5 + DELETION_WINDOW).unwrap();
-    catalog.keep(&second.id, true).unwrap();
+    catalog.schedule_deletion(&first.id, 5 + DELETION_DELAY_SECS).unwrap();
+    catalog.set_never_expires(&second.id, true).unwrap();
     std::fs::write(folder.path().join("backup-x.new"), b"half").unwrap();
     std::fs::write(folder.path().join("backup-y.json"), b"{}").unwrap();
 
@@ -162,12 +162,12 @@ fn catalog_survives_restart() {
     assert!(!folder.path().join("backup-x.new").exists());
     assert!(folder.path().join("backup-y.json").exists());
 
-    assert!(matches!(again.delete(&first.id, 1), Err(BackupError::BeingDeleted { .. })));
-    assert!(matches!(again.keep(&first.id, true), Err(BackupError::BeingDeleted { .. })));
+    assert!(matches!(again.schedule_deletion(&first.id, 1), Err(BackupError::BeingDeleted { .. })));
+    assert!(matches!(again.set_never_expires(&first.id, true), Err(BackupError::BeingDeleted { .. })));
     assert!(matches!(again.undelete(&second.id, |_| false), Err(BackupError::NotBeingDeleted { .. })));
-    assert!(matches!(again.delete("backup-none", 1), Err(BackupError::Unknown { .. })));
+    assert!(matches!(again.schedule_deletion("backup-none", 1), Err(BackupError::Unknown { .. })));
     again.undelete(&first.id, |_| false).unwrap();
-    assert_eq!(again.ready(&first.id).unwrap(), first);
+    assert_eq!(again.find_active(&first.id).unwrap(), first);
     assert!(again.purge(&first).unwrap());
     assert!(again.open_archive(&first.id).is_err());
     assert_eq!(Catalog::open(folder.path(), None).unwrap().list().len(), 1);
@@ -180,7 +180,7 @@ fn restored_backup_is_not_deleted() {
     let catalog = Catalog::open(folder.path(), None).unwrap();
     let made = backup("mine", 1);
     add(&catalog, &made, b"image").unwrap();
-    let deleted = catalog.delete(&made.id, 2).unwrap();
+    let deleted = catalog.schedule_deletion(&made.id, 2).unwrap();
     catalog.undelete(&made.id, |_| false).unwrap();
     assert!(!catalog.purge(&deleted).unwrap());
     assert_eq!(content(&catalog, &made.id), "image");
@@ -255,7 +255,9 @@ fn listing(name: &str, serial: &str) -> Inventory {
 
 fn first_expires(all: &[BackupInfo], inventory: &Inventory, is_shared: bool) -> bool {
     let all = Vec::from_iter(all.iter().cloned().map(Arc::new));
-    BackupPolicy::default().expired(&all, 900 * DAY, &needed(&all, inventory, is_shared)).contains(&all[0].id)
+    BackupPolicy::default()
+        .expired(&all, 900 * DAY, &protected_ids(&all, inventory, is_shared))
+        .contains(&all[0].id)
 }
 
 #[test]

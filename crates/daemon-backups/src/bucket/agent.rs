@@ -1,4 +1,4 @@
-//! Configures the HTTP client for requests to S3 and STS.
+//! Configures the HTTP client for requests to S3 and to the AWS Security Token Service (STS).
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,8 +8,8 @@ use ureq::Agent;
 
 /// The maximum time for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The maximum time that a connection may be idle, as in botocore. A transfer that makes progress has no time
-/// limit.
+/// The maximum time that a connection may be idle. The value is the default of botocore, AWS's SDK for
+/// Python. A transfer that makes progress has no time limit.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Creates a client that trusts the CAs in `ca_file`, or the system's CAs if no file is given.
@@ -24,7 +24,7 @@ pub(super) fn with_idle_timeout(
     let config = Agent::config_builder()
         .tls_config(https::tls(ca_file, "backups.bucket.ca_file")?)
         .http_status_as_error(false)
-        // A presigned URL is valid for one address only, so following a redirect can't succeed.
+        // Don't follow redirects, because a presigned URL's signature is invalid for any other address.
         .max_redirects(0)
         .max_redirects_will_error(false)
         .timeout_connect(Some(CONNECT_TIMEOUT))

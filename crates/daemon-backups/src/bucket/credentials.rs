@@ -30,8 +30,8 @@ const HINT: &str = "give access_key_id and secret_access_key, or set AWS_ACCESS_
 
 /// The source of a bucket's credentials.
 pub(super) enum CredentialSource {
-    /// Fixed credentials from the configuration. If it has only the key ID or only the secret, the other half
-    /// comes from the environment.
+    /// Fixed credentials from the configuration. If the configuration has only the key ID or only the secret,
+    /// the other value comes from the environment.
     Configured(Credentials),
     /// The credentials are looked up when a request needs them.
     DefaultChain(DefaultChain),
@@ -60,8 +60,8 @@ pub enum CredentialsError {
 }
 
 impl CredentialSource {
-    /// Chooses the source. Credentials that aren't in the configuration are looked up only at their first
-    /// use.
+    /// Chooses the source. If the configuration has no credentials, this only checks that the default chain
+    /// has a source, and the lookup happens at the first request.
     pub(super) fn new(config: &BucketConfig) -> Result<Self, BucketError> {
         if config.access_key_id.is_some() || config.secret_access_key.is_some() {
             return Ok(Self::Configured(configured_credentials(config)?));
@@ -127,47 +127,47 @@ impl DefaultChain {
 
 /// Returns the credentials in the configuration, completed from the environment.
 fn configured_credentials(config: &BucketConfig) -> Result<Credentials, CredentialsError> {
-    let key = config.access_key_id.clone().or_else(|| process_variable("AWS_ACCESS_KEY_ID"));
-    let secret = config
-        .secret_access_key
-        .clone()
-        .or_else(|| process_variable("AWS_SECRET_ACCESS_KEY").map(Into::into));
+    let key = config.access_key_id.clone().or_else(|| process_env_var("AWS_ACCESS_KEY_ID"));
+    let secret =
+        config.secret_access_key.clone().or_else(|| process_env_var("AWS_SECRET_ACCESS_KEY").map(Into::into));
     let (Some(key), Some(secret)) = (key, secret) else { return Err(CredentialsError::Incomplete) };
 
-    // The environment's session token belongs to the environment's key ID, not to a configured key ID.
+    // Use the environment's session token only with the environment's key ID, because a token is valid for
+    // that key ID alone.
     let token = match config.access_key_id {
         Some(_) => None,
-        None => process_variable("AWS_SESSION_TOKEN").map(Into::into),
+        None => process_env_var("AWS_SESSION_TOKEN").map(Into::into),
     };
     Ok(Credentials { key, secret, token })
 }
 
 /// Returns an environment variable of this process, unless it's unset or empty.
-fn process_variable(name: &str) -> Option<String> {
+fn process_env_var(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// Returns a variable of the context's environment, unless it's unset or empty.
-fn context_variable(context: &Context, name: &str) -> Option<String> {
+fn context_env_var(context: &Context, name: &str) -> Option<String> {
     context.env_var(name).filter(|value| !value.is_empty())
 }
 
-/// Returns whether any source of the default chain exists. That source needn't contain credentials yet.
+/// Returns whether any source in the default chain exists, even a file that has no credentials yet.
 fn has_source(context: &Context) -> bool {
-    context_variable(context, "AWS_ACCESS_KEY_ID").is_some()
-        || context_variable(context, "AWS_WEB_IDENTITY_TOKEN_FILE").is_some()
+    context_env_var(context, "AWS_ACCESS_KEY_ID").is_some()
+        || context_env_var(context, "AWS_WEB_IDENTITY_TOKEN_FILE").is_some()
         || file_exists(context, "AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials")
         || file_exists(context, "AWS_CONFIG_FILE", "~/.aws/config")
 }
 
 /// Returns whether the file that `variable` names exists. Checks `default_path` if the variable is unset.
 fn file_exists(context: &Context, variable: &str, default_path: &str) -> bool {
-    let path = context_variable(context, variable).unwrap_or_else(|| default_path.to_owned());
+    let path = context_env_var(context, variable).unwrap_or_else(|| default_path.to_owned());
     context.expand_home_dir(&path).is_some_and(|path| Path::new(&path).exists())
 }
 
 /// Returns the credentials of the first provider that has any, in the order that AWS's tools use.
 async fn query_providers(context: &Context) -> Result<Option<Credential>, Error> {
+    // An empty `AWS_ACCESS_KEY_ID` counts as unset.
     if let Some(credential) = EnvCredentialProvider::new().provide_credential(context).await?
         && !credential.access_key_id.is_empty()
     {
@@ -224,8 +224,8 @@ impl CommandExecute for ProcessRunner {
     async fn command_execute(&self, program: &str, arguments: &[&str]) -> Result<CommandOutput, Error> {
         let output = Command::new(program).args(arguments).stdin(Stdio::null()).output()?;
 
-        // The provider would report only the exit status, but the program's stderr says how to fix the
-        // failure.
+        // Build the error here, to include the program's stderr, which explains the failure. The provider
+        // would report only the exit status.
         if !output.status.success() {
             let stderr = String::from_utf8_lossy(&output.stderr);
             let message = format!("credential_process failed ({}): {}", output.status, stderr.trim());

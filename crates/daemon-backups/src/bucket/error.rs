@@ -67,8 +67,8 @@ impl BucketError {
         }
     }
 
-    /// Returns whether the service rejected the request, and would also reject it later with fresh
-    /// credentials.
+    /// Returns whether the service rejected the request for a reason that neither a retry nor fresh
+    /// credentials would fix.
     pub(super) fn is_permanent_rejection(&self) -> bool {
         let Self::Request { error, .. } = self else { return false };
         !error.is_transient() && error.code().is_some_and(|code| !STALE_CREDENTIALS_CODES.contains(&code))
@@ -137,9 +137,9 @@ impl RequestError {
             Self::Rejected { .. } if self.is_transient() => {
                 "the service is busy or failing, so try again later"
             }
-            // S3 also returns `AccessDenied` for a missing object (Amazon S3 API, "GetObject"). The archive
-            // is still not marked as corrupt: with write-only credentials, the scheduler would otherwise
-            // replace each new backup immediately.
+            // Without `s3:ListBucket`, S3 also returns `AccessDenied` for a missing object (Amazon S3 API,
+            // "GetObject"), so the hint mentions both causes. `is_not_found` doesn't count this case: with
+            // write-only credentials, each new backup would look lost, and would be replaced immediately.
             Self::Rejected { .. } if action == Action::Download && self.code() == Some("AccessDenied") => {
                 "the image may be lost, because without s3:ListBucket that is also the answer for a missing object: \
                  allow s3:GetObject and s3:ListBucket to the credentials of [backups.bucket]"

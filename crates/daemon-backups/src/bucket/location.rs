@@ -53,7 +53,8 @@ impl Location {
             return Ok(Self { scheme, host, base_path: format!("{path}/{}/", percent_encoded(bucket)) });
         }
 
-        // With any other character in the name, the URL could refer to another host or another bucket.
+        // Allow only characters that are safe in a host name. Others could redirect the URL to another host
+        // or another bucket.
         if !bucket.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-' | b'_')) {
             return Err(EndpointError::BucketName);
         }
@@ -63,6 +64,7 @@ impl Location {
     /// Returns the percent-encoded path of an object. Dot segments are resolved here (RFC 3986 section
     /// 5.2.4), because a proxy that resolved them later would invalidate the signature.
     pub(super) fn object_path(&self, key: &str) -> String {
+        // Skip the empty segment before the leading slash.
         let base_segments = self.base_path.split_terminator('/').skip(1);
         let key_segments: Vec<String> = key.split('/').map(percent_encoded).collect();
 
@@ -83,12 +85,12 @@ impl Location {
 /// Returns the host in lowercase, followed by the port unless that is `default_port`.
 fn host_header(authority: &Authority, default_port: u16) -> Result<String, EndpointError> {
     let host = authority.host().to_ascii_lowercase();
-    let ends_with_host = authority.as_str().trim_end_matches(':').ends_with(authority.host());
+    let has_port_text = !authority.as_str().trim_end_matches(':').ends_with(authority.host());
 
     match authority.port_u16() {
         Some(port) if port != default_port => Ok(format!("{host}:{port}")),
-        // `port_u16` returns `None` for an invalid port, too.
-        None if !ends_with_host => Err(EndpointError::Port),
+        // `port_u16` also returns `None` for an invalid port, which must not be treated as the default port.
+        None if has_port_text => Err(EndpointError::Port),
         _ => Ok(host),
     }
 }

@@ -37,7 +37,7 @@ const BUFFER_SIZE: usize = 256 * 1024;
 const SIGNATURE_LIFETIME: Duration = Duration::from_secs(300);
 /// The maximum number of bytes that are read from the body of an error response.
 const MAX_ERROR_BODY_LEN: u64 = 64 * 1024;
-/// The maximum number of characters of the service's error code, and of its message, in an error.
+/// The maximum number of characters that an error quotes from the service's error code or message.
 const MAX_ERROR_TEXT_CHARS: usize = 300;
 /// The maximum number of versions that one call of [`Bucket::remove`] deletes. An archive has several
 /// versions if the daemon was killed just after an upload, and uploaded the archive again.
@@ -51,7 +51,8 @@ const MAX_PREFIX_LEN: usize = 900;
 #[serde(deny_unknown_fields)]
 pub struct BucketConfig {
     /// The URL of the service, such as `https://s3.eu-central-1.amazonaws.com`. Archives are encrypted and
-    /// authenticated, so with plain `http://`, an eavesdropper learns no more than a reader of the bucket.
+    /// authenticated, so even with plain `http://`, an eavesdropper learns no more than a reader of the
+    /// bucket.
     pub endpoint: String,
     /// The name of the bucket, which must already exist.
     pub name: String,
@@ -60,7 +61,7 @@ pub struct BucketConfig {
     /// The prefix of the archives' object keys, such as `strongroom/`.
     #[serde(default)]
     pub prefix: String,
-    /// The access key ID. By default, the credentials are looked up in the same way as by AWS's tools.
+    /// The access key ID. By default, the credentials are looked up in the places that AWS's tools search.
     pub access_key_id: Option<String>,
     /// The secret with which requests are signed. The default is `$AWS_SECRET_ACCESS_KEY`.
     pub secret_access_key: Option<Secret>,
@@ -160,8 +161,8 @@ impl Bucket {
         for deleted_versions in 0..MAX_VERSIONS {
             let version = match self.latest_version(&key)? {
                 LatestVersion::Missing => return Ok(()),
-                // The last version is gone. For a missing object, S3 responds with 403 instead of 404 unless
-                // the caller may list the bucket.
+                // After a deletion, `Unknown` means that the last version is gone. For a missing object, S3
+                // responds with 403 instead of 404 unless the caller may list the bucket.
                 LatestVersion::Unknown if deleted_versions > 0 => return Ok(()),
                 LatestVersion::Unknown => return self.delete(&key, None),
                 LatestVersion::Id(version) => version,
@@ -170,7 +171,8 @@ impl Bucket {
             match self.delete(&key, Some(&version)) {
                 Ok(()) => {}
                 Err(error) if error.is_permanent_rejection() => return self.hide(&key, &error),
-                // Don't hide the object, because a later attempt couldn't find a hidden version.
+                // Fail without hiding the object, so that a later attempt can still find and delete the
+                // version.
                 Err(error) => return Err(error),
             }
         }
@@ -258,12 +260,12 @@ impl Bucket {
             return Ok(response);
         }
 
-        // The credentials may have been revoked, so the next request looks them up again.
+        // Discard the cached credentials, which may have been revoked. The next request looks them up again.
         if status.is_client_error() {
             self.credentials.invalidate();
         }
 
-        // If reading the body fails, the part that has arrived may still contain the error code.
+        // Ignore read errors, because the part of the body that has arrived may still contain the error code.
         let mut body = Vec::new();
         let _ = response.body_mut().as_reader().take(MAX_ERROR_BODY_LEN).read_to_end(&mut body);
         let reason = rejection_reason(&String::from_utf8_lossy(&body));
@@ -280,8 +282,8 @@ impl Bucket {
     }
 }
 
-/// Replaces the content of `target` with a response's body. Doesn't use `io::copy`, because errors of the
-/// connection are retried, and errors of the file aren't.
+/// Replaces the content of `target` with a response's body. Doesn't use `io::copy`, because the caller must
+/// distinguish connection errors, which are retried, from file errors, which aren't.
 fn save_body(body: &mut Body, target: &mut ArchiveFile) -> Result<(), RequestError> {
     let mut reader = body.with_config().limit(MAX_ARCHIVE_SIZE as u64 + 1).reader();
     target.clear().map_err(RequestError::File)?;

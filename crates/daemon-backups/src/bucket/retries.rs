@@ -28,5 +28,5 @@ pub(super) fn with_retries<T>(mut send: impl FnMut() -> Result<T, BucketError>) 
 /// Returns a random delay between zero and `BASE_DELAY * 2^retry` (exponential backoff with full jitter).
 fn backoff(retry: u32) -> Duration {
     let [jitter] = random::bytes();
-    BASE_DELAY * (u32::from(jitter) << retry) / 255
+    BASE_DELAY * (u32::from(jitter) << retry) / u32::from(u8::MAX)
 }

@@ -1,4 +1,5 @@
-//! The HTTP client for AWS STS, which exchanges a web identity token for temporary credentials.
+//! The HTTP client for the AWS Security Token Service (STS), which exchanges a web identity token for
+//! temporary credentials.
 
 use std::path::Path;
 
@@ -13,12 +14,13 @@ use super::agent;
 /// The maximum length of a response body, in bytes.
 const MAX_RESPONSE_LEN: u64 = 64 * 1024;
 
-/// A client that trusts both the bucket's `ca_file` and the system's CAs. A bucket behind a private CA can
-/// still accept credentials from the public STS.
+/// A client that trusts both the bucket's `ca_file` and the system's CAs. It needs both because a bucket
+/// whose certificate comes from a private CA may still use credentials from the public STS.
 #[derive(Debug)]
 pub(super) struct TokenService {
     agent: Agent,
-    /// A client with the system's trust store. It exists only if `agent` uses a `ca_file`.
+    /// The client that retries with the system's trust store if `agent` doesn't trust the server. It exists
+    /// only if `agent` uses a `ca_file`, and the system's trust store can be loaded.
     fallback: Option<Agent>,
 }
 

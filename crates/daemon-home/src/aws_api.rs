@@ -1,4 +1,5 @@
-//! Names the AWS APIs that the daemon emulates, each of which has its own store of records.
+//! Identifies the AWS APIs that the daemon emulates. Each API keeps its resources as records in its own
+//! store.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{CA_CLUSTER, KMS_CLUSTER, is_managed_cluster};
@@ -18,7 +19,7 @@ impl AwsApi {
     /// All emulated APIs.
     pub const ALL: [Self; 3] = [Self::CloudHsm, Self::Kms, Self::PrivateCa];
 
-    /// Returns the name of the API's records in etcd and in backups. The name is part of the stored format.
+    /// Returns the name under which etcd and backups store the API's records. It's part of the stored format.
     pub const fn name(self) -> &'static str {
         match self {
             Self::CloudHsm => "cloudhsm",

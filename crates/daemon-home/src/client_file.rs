@@ -1,5 +1,5 @@
-//! Edits `client.toml`. Users write most of that file, so an edit preserves their comments, layout, encoding
-//! and line endings.
+//! Edits `client.toml`, the configuration of the PKCS#11 module. Users write most of that file, so an edit
+//! preserves their comments, layout, encoding and line endings.
 
 use std::path::{Path, PathBuf};
 
@@ -14,8 +14,8 @@ pub type Setting = toml_edit::Value;
 
 const CLUSTER_KEY: &str = "cluster";
 
-/// An editable `client.toml`. Each `[[cluster]]` table is a slot, numbered from 0. Methods that take a slot
-/// panic if the file has no such table.
+/// An editable `client.toml`. Each `[[cluster]]` table defines a PKCS#11 slot, and the slots are numbered
+/// from 0 in the order of the tables. Methods that take a slot panic if the file has no such table.
 #[derive(Clone, Debug)]
 pub struct ClientFile {
     document: DocumentMut,
@@ -41,8 +41,8 @@ pub enum ClientFileError {
 }
 
 impl ClientFile {
-    /// The name prefix of a placeholder table, which only occupies a slot. It can't collide with a cluster's
-    /// name, because those names contain no periods.
+    /// The name prefix of a placeholder table, which occupies a slot so that later clusters keep their
+    /// numbers. It can't collide with a cluster's name, because those names contain no periods.
     pub const UNUSED: &str = "unused.";
 
     /// Parses a file without validating its settings, because a later edit may complete them.
@@ -52,7 +52,8 @@ impl ClientFile {
     /// [`ClientFileError`] if the content isn't TOML with a list of `cluster` tables.
     pub fn parse(content: &[u8]) -> Result<Self, ClientFileError> {
         let text = strongroom_text::decode(content)?;
-        // Check the syntax with `from_toml` first, because its errors don't quote the file's content.
+        // Check the syntax with `from_toml` first, because unlike those of `toml_edit`, its errors don't
+        // quote the file's content.
         strongroom_text::from_toml::<IgnoredAny>(&text)?;
         let mut document: DocumentMut = text.parse().map_err(|_| ClientFileError::Structure)?;
 
@@ -74,8 +75,8 @@ impl ClientFile {
         })
     }
 
-    /// Validates the settings as the module does, but doesn't read the certificates that they name. `path` is
-    /// the file's location.
+    /// Validates the settings as the PKCS#11 module does, but doesn't read the certificate files that they
+    /// refer to. `path` is the file's location.
     ///
     /// # Errors
     ///
@@ -83,7 +84,7 @@ impl ClientFile {
     pub fn check(&self, path: &Path) -> Result<(), ConfigError> {
         let Err(error) = Config::check_settings(path, &self.text()) else { return Ok(()) };
 
-        // Prefer an error in the unedited text, whose line number matches the file that the user can open.
+        // If the unedited text is invalid, too, report its error. That line number matches the file on disk.
         match Config::check_settings(path, &self.original) {
             Err(original_error) if original_error.line().is_some() => Err(original_error),
             _ => Err(error),
@@ -145,20 +146,21 @@ impl ClientFile {
         match table.get_mut(key) {
             Some(old) if item_to_json(old) == value_to_json(&value) => {}
             Some(Item::Value(old)) => {
+                // Carry over the decor: the comments and whitespace around the value.
                 *value.decor_mut() = old.decor().clone();
                 *old = value;
             }
             _ => {
-                // If the old value was a table with a header, its key has the spacing of a header. Removing
-                // the key discards that spacing.
+                // Remove the key before inserting it. If the old value was a table with a `[header]`, the key
+                // would otherwise keep the header's spacing.
                 table.remove(key);
                 table.insert(key, value.into());
             }
         }
     }
 
-    /// Sets `nodes` to a cluster's sockets. An existing entry keeps its spelling if it refers to one of the
-    /// sockets. Relative paths in existing entries are resolved against `base_dir`.
+    /// Sets `nodes` to a cluster's sockets. If an existing entry refers to one of the sockets, its path stays
+    /// as the user wrote it. Relative paths in existing entries are resolved against `base_dir`.
     pub fn set_nodes(&mut self, slot: usize, base_dir: &Path, sockets: &[&Path]) {
         let settings = self.settings(slot);
         let existing: Vec<_> = socket_paths(&settings).collect();
@@ -183,8 +185,8 @@ impl ClientFile {
         self.set(slot, "servers", Setting::from_iter(tables));
     }
 
-    /// Returns whether a cluster's `ca_file` names a certificate that Strongroom's commands maintain in the
-    /// home directory.
+    /// Returns whether a cluster's trust anchor, `ca_file`, is one of the certificates that Strongroom's
+    /// commands maintain in the home directory.
     pub fn has_own_anchor(&self, slot: usize) -> bool {
         let ca_file = self.table(slot).get("ca_file").and_then(Item::as_str).unwrap_or_default();
         let ca_file = ca_file.replace('\\', "/");
@@ -209,7 +211,7 @@ impl ClientFile {
         let slot = self.tables().len();
         let mut table = Table::from_iter([("name", name)]);
 
-        // Comments at the end of the file belong to the previous table, so they must precede the new table.
+        // Comments at the end of the file belong to the previous table, so move them above the new table.
         let comments = decor_text(Some(self.document.trailing()));
         if !comments.trim().is_empty() {
             table.decor_mut().set_prefix(format!("{}\n\n", comments.trim_end()));

@@ -34,8 +34,8 @@ pub enum HomeError {
         /// The permission bits that the message recommends.
         wanted: u32,
     },
-    /// Other users can read or write a file with secrets. The file belongs to root, so only root can fix
-    /// that.
+    /// Other users can read or write a file with secrets. The file belongs to the user root, so only root can
+    /// fix its permissions.
     #[error("other users can read or write {}, which protects keys ({}): run `{}` as root. For a Kubernetes Secret, \
         set `defaultMode: 0440` in its volume, and `fsGroup` in the pod",
         path.display(), describe_mode(*mode), command_to_take_ownership(&[path]))]
@@ -45,7 +45,7 @@ pub enum HomeError {
         /// The actual permission bits.
         mode: u32,
     },
-    /// Other users can access the path, and it seems to be used for something other than Strongroom.
+    /// The path seems to be used for something other than Strongroom, and other users can access it.
     #[error("{} isn't a home directory of strongroom, and other users can read it: choose a new directory with --home", path.display())]
     NoHome {
         /// The path that was given as the home directory.
@@ -59,7 +59,8 @@ pub enum HomeError {
         /// The user who owns the path.
         owner: User,
     },
-    /// The directory belongs to another user, but the current user could create a home directory inside it.
+    /// The directory belongs to another user, like a Kubernetes volume. The current user could create a home
+    /// directory inside it instead.
     #[error("{0} belongs to {owner}, and other users can read or write it: use a directory inside it, with `--home {1}`", path.display(), quoted_path(path.join("strongroom")))]
     SharedVolume {
         /// The path that was given as the home directory.
@@ -141,7 +142,8 @@ impl HomeError {
     }
 }
 
-/// Returns advice to append to an I/O error that probably affects the whole home directory.
+/// Returns the advice to append to an I/O error that probably affects the whole home directory. Returns an
+/// empty string for other errors.
 fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::PermissionDenied => {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 pub use strongroom_os::files::PRIVATE;
 use strongroom_os::files::{self, IfExists, flush_parent};
 
-/// The mode of a file that all users can read, and only its owner can write.
+/// The mode for a file that all users can read, but only its owner can write.
 pub const PUBLIC: u32 = 0o644;
 
 /// An I/O error, with the path of the file and the kind of operation that failed.
@@ -53,7 +53,8 @@ pub fn replace(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     files::replace(path, &path.with_extension("new"), content, mode)
 }
 
-/// Creates a private file and flushes it to disk. Fails if the file exists, and leaves no partial file.
+/// Creates a file that only its owner can access, and flushes it to disk. Fails if the file exists. If
+/// writing fails, the partial file is removed.
 pub fn write_new(path: &Path, content: &[u8]) -> Result<(), FileError> {
     create_and_flush(path, content).map_err(|error| FileError::Create { path: path.to_owned(), error })
 }
@@ -74,6 +75,7 @@ fn create_and_flush(path: &Path, content: &[u8]) -> io::Result<()> {
 pub fn remove(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        // Flush even if the file is missing, because an earlier removal may not have reached the disk.
         _ => flush_parent(path),
     }
 }

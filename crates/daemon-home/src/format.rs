@@ -5,10 +5,13 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use strongroom_formats::{HOME, READABLE_SINCE};
+use strongroom_formats::{HOME as NEWEST_FORMAT, READABLE_SINCE};
 
 use crate::key_ring_file::KeyRingFile;
 use crate::{Home, HomeError, files};
+
+/// The format of Strongroom 0.1, which didn't write `format.json`.
+const FIRST_FORMAT: u32 = 1;
 
 /// The content of `format.json`. Later versions may add members, but must keep the existing ones.
 #[derive(Serialize, Deserialize)]
@@ -39,14 +42,14 @@ impl Home {
         self.format().map(drop)
     }
 
-    /// Returns whether starting a daemon would upgrade clusters, after which earlier versions can't read
-    /// them.
+    /// Returns whether starting a daemon would upgrade the clusters to the newest format. Earlier versions of
+    /// Strongroom can't read upgraded clusters.
     ///
     /// # Errors
     ///
     /// The same as [`Self::raise_format`].
     pub fn needs_upgrade(&self) -> Result<bool, HomeError> {
-        Ok((self.has_clusters() || self.store_settings().exists()) && self.format()? < HOME)
+        Ok((self.has_clusters() || self.store_settings().exists()) && self.format()? < NEWEST_FORMAT)
     }
 
     pub(crate) fn has_clusters(&self) -> bool {
@@ -62,12 +65,12 @@ impl Home {
     /// - [`HomeError::DamagedSettings`] if `format.json` is corrupt.
     /// - [`HomeError::Io`] if `format.json` can't be accessed.
     pub fn raise_format(&self) -> Result<(), HomeError> {
-        if self.format()? == HOME {
+        if self.format()? == NEWEST_FORMAT {
             return Ok(());
         }
 
         let path = self.format_file();
-        let newest = FormatFile { format: HOME, readable_since: READABLE_SINCE.to_owned() };
+        let newest = FormatFile { format: NEWEST_FORMAT, readable_since: READABLE_SINCE.to_owned() };
         let json =
             serde_json::to_vec_pretty(&newest).map_err(|error| HomeError::io("encode", &path, error))?;
         files::replace(&path, &json, files::PRIVATE).map_err(|error| HomeError::io("write", &path, error))
@@ -78,20 +81,21 @@ impl Home {
         let path = self.format_file();
         let json = match fs::read(&path) {
             Ok(json) => json,
-            // Strongroom 0.1, which used format 1, didn't write this file.
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(1),
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(FIRST_FORMAT),
             Err(error) => return Err(HomeError::io("read", &path, error)),
         };
 
         let FormatFile { format, readable_since } = match serde_json::from_slice(&json) {
             Ok(file) => file,
-            // The key ring also records the format. If that format is readable, return the oldest format, so
-            // that the next start rewrites the corrupt file.
-            Err(_) if KeyRingFile::read(self).is_some_and(|ring| ring.format <= HOME) => return Ok(1),
+            // `keyring.json` also records the format. If this version can read that format, tolerate the
+            // corrupt file. Reporting the first format makes the next start rewrite it.
+            Err(_) if KeyRingFile::read(self).is_some_and(|ring| ring.format <= NEWEST_FORMAT) => {
+                return Ok(FIRST_FORMAT);
+            }
             Err(error) => return Err(HomeError::damaged(&path, CorruptFormatError(error))),
         };
 
-        if format > HOME {
+        if format > NEWEST_FORMAT {
             return Err(HomeError::LaterFormat { home: self.path().to_owned(), format, readable_since });
         }
         Ok(format)
@@ -110,9 +114,9 @@ mod tests {
         assert_eq!(home.format().unwrap(), 1);
         home.raise_format().unwrap();
         home.raise_format().unwrap();
-        assert_eq!(home.format().unwrap(), HOME);
+        assert_eq!(home.format().unwrap(), NEWEST_FORMAT);
 
-        let later = format!(r#"{{"format": {}, "readable_since": "9.8.7", "more": [1]}}"#, HOME + 1);
+        let later = format!(r#"{{"format": {}, "readable_since": "9.8.7", "more": [1]}}"#, NEWEST_FORMAT + 1);
         fs::write(home.format_file(), later).unwrap();
         for refused in [home.check_format(), home.raise_format(), home.prepare()] {
             let refused = refused.unwrap_err();

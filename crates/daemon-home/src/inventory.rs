@@ -1,5 +1,6 @@
-//! The inventory, which lists the parts that an installation must have. The disk shows only the parts that
-//! still exist, so without this list, a lost part would look like a part that never existed.
+//! The inventory, which lists the *parts* that a home directory must have: its clusters, the records of its
+//! AWS APIs, and its CA and configuration files. Without this list, a lost part would look like a part that
+//! never existed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -20,7 +21,7 @@ const MAX_SLOTS_LEN: usize = 160 * 1024;
 /// size in memory.
 const MAX_LEGACY_LEN: usize = 256 * 1024;
 
-/// All parts of an installation that were created and not deleted.
+/// All parts that were created and haven't been deleted.
 ///
 /// The field names are part of the stored format. A new field must be skipped during serialization while it
 /// has its default value. Otherwise the checksums of older files would no longer match.
@@ -31,13 +32,13 @@ pub struct Inventory {
     pub clusters: BTreeMap<String, ListedCluster>,
     /// The APIs whose records are in the home directory.
     pub apis: BTreeSet<AwsApi>,
-    /// The files of the CAs, and the files that clients need.
+    /// The CA files and configuration files that must exist.
     pub files: BTreeSet<ListedFile>,
-    /// Whether this inventory was rebuilt after the original was lost, and no backup or restore has confirmed
-    /// it since.
+    /// Whether this inventory was rebuilt after the original was lost, and so may be incomplete. A backup or
+    /// a restore clears the flag.
     pub is_rebuilt: bool,
-    /// For each API, a revision that its store has acknowledged. A store with a lower revision was rolled
-    /// back.
+    /// For each API, a revision that its store is known to have reached. If the store has a lower revision,
+    /// it was rolled back.
     #[serde(skip_serializing_if = "is_default")]
     pub api_revisions: BTreeMap<AwsApi, u64>,
     /// The ID of the newest backup, or an empty string if there is no backup yet. `None` in inventories that
@@ -47,12 +48,12 @@ pub struct Inventory {
     /// Whether the newest backup has disappeared, and no user has requested a backup since.
     #[serde(skip_serializing_if = "is_default")]
     pub has_lost_backups: bool,
-    /// The files that were lost, and that commands have recreated. A recreated file may be missing content of
-    /// the original.
+    /// The files that were lost and then recreated by commands. They may be missing some of their original
+    /// content.
     #[serde(skip_serializing_if = "is_default")]
     pub recreated: BTreeSet<ListedFile>,
-    /// The cluster name in each slot of `client.toml`, including deleted clusters and clusters of other
-    /// installations.
+    /// The cluster name in each PKCS#11 slot of `client.toml`, including deleted clusters and clusters that
+    /// unrelated daemons serve.
     #[serde(skip_serializing_if = "is_default")]
     pub slots: Vec<String>,
 }
@@ -75,15 +76,16 @@ pub struct ListedCluster {
     pub nodes: Vec<u16>,
     /// Whether the cluster is stored in etcd, where another machine can delete it.
     pub is_shared: bool,
-    /// A revision that the cluster's store in the home directory has acknowledged. A store with a lower
-    /// revision was rolled back.
+    /// A revision that the cluster's local store is known to have reached. If the store has a lower revision,
+    /// it was rolled back.
     #[serde(skip_serializing_if = "is_default")]
     pub revision: u64,
     /// Whether `secrets.json` must have an entry for the cluster.
     #[serde(skip_serializing_if = "is_default")]
     pub has_saved_passwords: bool,
-    /// Whether etcd has lost changes of the cluster, and the daemon hasn't served the cluster since. In that
-    /// case, a deletion record or a cluster with this name in etcd may belong to a different cluster.
+    /// Whether etcd has lost some of the cluster's changes, and the daemon hasn't served the cluster since.
+    /// In that case, whatever etcd stores under this name, including a deletion, may concern a different
+    /// cluster.
     #[serde(skip_serializing_if = "is_default")]
     pub is_lost: bool,
 }
@@ -97,7 +99,8 @@ pub enum ListedFile {
     AwsRoot,
     /// The key of the root CA that emulates the HSM manufacturer's root CA.
     ManufacturerRoot,
-    /// The root certificate for the AWS APIs' HTTPS, and the certificate that links it to the customer's CA.
+    /// The root certificate for HTTPS to the AWS APIs, and the certificate that links it to
+    /// [`Self::CustomerCa`].
     ApiChain,
     /// `client.toml`, with the slots and the settings of clients.
     ClientConfig,
@@ -125,7 +128,7 @@ impl Inventory {
             return None;
         }
 
-        // Without the checksum, a corrupt cluster name would be reported as a lost cluster.
+        // Reject a wrong checksum. A corrupt cluster name would otherwise be reported as a lost cluster.
         if stored.checksum != checksum(&json!(stored.inventory)) {
             return None;
         }
@@ -139,7 +142,7 @@ impl Inventory {
     }
 
     /// Parses `clusters.json`, which early builds of version 0.5 wrote instead of an inventory. Skips corrupt
-    /// entries.
+    /// entries. `is_shared` is true if the clusters are stored in etcd.
     pub(crate) fn parse_legacy(content: &[u8], is_shared: bool) -> Self {
         if content.len() > MAX_LEGACY_LEN {
             return Self::default();
@@ -148,6 +151,7 @@ impl Inventory {
 
         let mut inventory = Self::default();
         for (name, entry) in entries {
+            // The obsolete member `predecessor` is read only because the checksum covers it.
             let predecessor = entry.get("predecessor").map(|lost| [&lost["backup"], &lost["nodes"]]);
             let expected = checksum(&json!([name, entry["serial"], entry["nodes"], predecessor]));
             if entry.get("checksum").is_none_or(|stored| *stored == expected)
@@ -187,10 +191,10 @@ impl Inventory {
 }
 
 impl ListedFile {
-    /// The files of the CAs.
+    /// The keys and certificates of the certificate authorities.
     pub const OF_AUTHORITIES: [Self; 4] =
         [Self::CustomerCa, Self::AwsRoot, Self::ManufacturerRoot, Self::ApiChain];
-    /// The files that commands and users write.
+    /// The configuration and password files, which commands and users write.
     pub const OF_USERS: [Self; 3] = [Self::DaemonConfig, Self::ClientConfig, Self::SavedPasswords];
 
     /// Returns the path relative to the home directory, with `/` as the separator.
@@ -223,7 +227,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// Returns a checksum that detects accidental corruption. It doesn't depend on the order of JSON members.
+/// Returns a checksum that detects accidental corruption, but not tampering, because the HMAC key is a
+/// constant. The checksum doesn't depend on the order of JSON members.
 fn checksum(value: &Value) -> String {
     let mut sorted = value.clone();
     sorted.sort_all_objects();

@@ -1,4 +1,5 @@
-//! Loads and saves `inventory.json`, and rebuilds the file if it's lost.
+//! Loads and saves `inventory.json`, and rebuilds the file if it's lost. The file stores the [`Inventory`]:
+//! the clusters, AWS API records and files that a home directory must have.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,8 +14,8 @@ const LEGACY_FILE: &str = "clusters.json";
 /// The first format in which a home directory always has `inventory.json` or [`LEGACY_FILE`].
 const FIRST_FORMAT_WITH_INVENTORY: u32 = 5;
 
-/// The inventory of a home directory, kept in memory and saved after each change. Callers may remove an entry
-/// only for an explicit deletion.
+/// The inventory of a home directory, kept in memory and saved after each change. Callers must not remove an
+/// entry just because its data is missing, but only when that data is deleted on purpose.
 pub struct InventoryFile {
     home: Home,
     state: Mutex<State>,
@@ -36,33 +37,39 @@ impl InventoryFile {
     }
 
     /// Reads the file. If it's missing or corrupt, rebuilds the inventory from the legacy file and from the
-    /// result of `backed_up`. Call this before [`Home::raise_format`], because the old format distinguishes
-    /// an upgrade from a loss.
-    pub fn load(&self, backed_up: impl FnOnce() -> Inventory) {
+    /// result of `from_backups`.
+    ///
+    /// Call this before [`Home::raise_format`]. Only the old format number shows whether the file is missing
+    /// because of an upgrade, or because it was lost.
+    pub fn load(&self, from_backups: impl FnOnce() -> Inventory) {
         match self.read() {
             Some(inventory) => self.state.lock().inventory = inventory,
-            None => self.rebuild(backed_up),
+            None => self.rebuild(from_backups),
         }
 
+        // Remove the legacy file, if there is one, but only once its content is safe in the new file.
         if self.state.lock().is_saved {
             let _ = fs::remove_file(self.legacy_path());
         }
     }
 
-    fn rebuild(&self, backed_up: impl FnOnce() -> Inventory) {
+    fn rebuild(&self, from_backups: impl FnOnce() -> Inventory) {
         let legacy_path = self.legacy_path();
         let legacy_content = read_regular(&legacy_path, Inventory::MAX_FILE_MIB).unwrap_or_default();
-        let mut rebuilt = Inventory::parse_legacy(&legacy_content, self.home.store_settings().exists());
-        rebuilt.extend(backed_up());
+        let uses_etcd = self.home.store_settings().exists();
+        let mut rebuilt = Inventory::parse_legacy(&legacy_content, uses_etcd);
+        rebuilt.extend(from_backups());
 
-        // A corrupt file is always a loss. A missing file is normal in an unused or an older home directory.
+        // Flag the inventory as rebuilt only after a loss. A corrupt file is always a loss, but a missing
+        // file is normal in an unused home directory, or in one from an older version.
         let is_upgrade = legacy_path.exists()
             || self.home.format().is_ok_and(|format| format < FIRST_FORMAT_WITH_INVENTORY);
         let is_used = rebuilt != Inventory::default() || self.home.has_clusters();
-        rebuilt.is_rebuilt = self.path().exists() || (is_used && !is_upgrade);
+        let is_corrupt = self.path().exists();
+        rebuilt.is_rebuilt = is_corrupt || (is_used && !is_upgrade);
 
-        // A used home directory gets a file even if the inventory is empty. Otherwise, after a crash, the
-        // next start would find the new format without an inventory, and would report a loss.
+        // In a used home directory, force a write even if the inventory is empty. Otherwise, after a crash,
+        // the next start would find the new format without an inventory, and would report a loss.
         self.state.lock().is_saved = !is_used;
         self.change(|inventory| *inventory = rebuilt);
     }

@@ -1,7 +1,11 @@
-//! The key ring: an installation's current root keys, and all previous ones.
+//! The key ring: a home directory's current root keys, and all previous ones.
 //!
-//! The current keys seal clusters, CAs and new backups. Previous keys open old backups. The first root key
+//! Root keys come in *pairs* of `root.key` and `maker.key`, and a *rotation* replaces the current pair. The
+//! current keys encrypt clusters, CAs and new backups. Previous keys decrypt old backups. The first root key
 //! also remains the source of secrets that must never change, such as the key of the audit logs.
+//!
+//! `keyring.json` stores the IDs of the current keys, and the previous keys in encrypted form. Machines that
+//! share their clusters also *publish* the content of that file in etcd.
 
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -16,7 +20,7 @@ use crate::key_ring_file::{KeyRingFile, key_id};
 use crate::root_keys::{key_file_error, load_key};
 use crate::{Home, HomeError, KeyFile, KeyFileError, KeySource, RootKeys, files};
 
-/// All root keys of an installation. A key ring dereferences to its current keys.
+/// All root keys of a home directory. A key ring dereferences to its current keys.
 #[derive(Clone)]
 pub struct KeyRing {
     current: Arc<RootKeys>,
@@ -32,9 +36,10 @@ pub struct KeyRing {
 pub enum KeyComparison {
     /// Both machines have the same current root key.
     Current,
-    /// The published root key is one of this machine's previous keys, or the published ring can't be parsed.
+    /// This machine's keys are newer: the published root key is one of its previous keys. This is also the
+    /// result if the published ring can't be parsed.
     Newer,
-    /// This machine doesn't know the published root key.
+    /// This machine's keys are outdated: it doesn't know the published root key.
     Outdated,
 }
 
@@ -44,6 +49,7 @@ impl KeyRing {
     pub fn new(current: Arc<RootKeys>, history: &[u8]) -> Self {
         let mut all = Vec::new();
         for bytes in history.chunks(RootKeys::LEN) {
+            // `to_bytes` writes zeros in place of the current pair.
             let is_placeholder = bytes.iter().all(|byte| *byte == 0);
             if is_placeholder {
                 all.push(Arc::clone(&current));
@@ -74,8 +80,7 @@ impl KeyRing {
 
         let mut ring = Self::from_stored_or_copy(home, Arc::new(keys), stored.as_ref(), source);
 
-        // A user prepares a restore by copying keys into an unused home directory, so those keys are
-        // accepted.
+        // Accept different keys in an unused home directory, because that is how a user prepares a restore.
         if ring.changed.is_some() && !is_in_use(home) {
             ring.changed = None;
         }
@@ -138,14 +143,15 @@ impl KeyRing {
         KeyRingFile::read(home).is_some()
     }
 
-    /// Returns the key that differs from the key with which the home directory was used, if any. Callers must
-    /// not seal anything under a changed key.
+    /// Returns which key, if any, differs from the one that the home directory has used so far. Callers must
+    /// not encrypt anything under a changed key.
     pub const fn changed(&self) -> Option<KeyFile> {
         self.changed
     }
 
-    /// Returns a ring that accepts a changed root key. The caller must have verified that the key decrypts
-    /// the data, which happens when a home directory of an earlier format is copied over a new one.
+    /// Returns a ring that accepts a changed root key as the correct one. The caller must have verified that
+    /// the key decrypts the data. That is the case if a home directory in an earlier format, which has no
+    /// `keyring.json`, was copied over a new one.
     ///
     /// Returns `None` if the root key hasn't changed, if a key file can't be loaded, or if the stored ring
     /// has previous keys, which must not be lost.
@@ -165,7 +171,7 @@ impl KeyRing {
         &self.source
     }
 
-    /// Returns the installation's first root key, which stays the same across rotations.
+    /// Returns the first root key that the ring ever had, which stays the same across rotations.
     pub fn first_root(&self) -> &SealingKey {
         &self.all[0].root
     }
@@ -186,12 +192,13 @@ impl KeyRing {
         self.all.iter().any(|pair| pair.is_same(keys))
     }
 
-    /// Returns whether two rings have a root key in common, and therefore belong to the same installation.
+    /// Returns whether two rings have a root key in common, and therefore have the same origin.
     pub fn is_related(&self, other: &Self) -> bool {
         self.all.iter().any(|own| other.all.iter().any(|pair| pair.root.to_bytes() == own.root.to_bytes()))
     }
 
-    /// Returns this ring, extended by the pairs that only a related ring has. The current keys don't change.
+    /// Returns this ring with the additional pairs of a [related](Self::is_related) ring. The current keys
+    /// don't change.
     #[must_use]
     pub fn merged(&self, other: &Self) -> Self {
         // The ring whose history reaches further back comes first, so that it determines the first root key.
@@ -224,14 +231,14 @@ impl KeyRing {
     }
 
     /// Detects that a user has copied new keys to this machine after a rotation on another machine. Returns
-    /// the published ring if its current keys are this ring's current keys, and it contains the root key with
-    /// which the home directory was used.
+    /// the published ring if it has the same current keys as this ring, and also contains the root key that
+    /// the home directory has used so far.
     pub fn rotated_elsewhere(&self, home: &Home, published: &[u8]) -> Option<Self> {
         let stored = KeyRingFile::read(home)?;
         Self::published(&self.current, published, &self.source).filter(|ring| ring.descends_from(&stored))
     }
 
-    /// Returns this ring for a daemon that gets the same keys from another source.
+    /// Returns this ring with another source for the same keys.
     #[must_use]
     pub fn with_source(self, source: &KeySource) -> Self {
         Self { source: source.clone(), ..self }
@@ -284,7 +291,8 @@ impl KeyRing {
 
         let saved = stage_keys(home, &rotated.current).and_then(|()| rotated.save(home));
 
-        // Saving can fail after `keyring.json` was replaced, so the file on disk decides about the outcome.
+        // Saving can fail after `keyring.json` was replaced, so read the file to find out whether the
+        // rotation took effect.
         let stored = KeyRingFile::read(home).unwrap_or_else(|| self.to_stored());
         if let Err(error) = finish_rotation(home, &stored) {
             tracing::warn!("the key files can't be updated, and the next start retries: {error}");
@@ -298,8 +306,8 @@ impl KeyRing {
     }
 
     fn to_stored(&self) -> KeyRingFile {
-        // `seal_name` is deterministic, so an unchanged ring yields the same file, and a start needn't write
-        // it.
+        // Use the deterministic `seal_name`, so that an unchanged ring yields the same file, which the daemon
+        // then needn't rewrite at each start.
         let sealed = if self.all.len() > 1 {
             hex(&history_key(&self.current).seal_name(&self.to_bytes()))
         } else {
@@ -368,7 +376,7 @@ fn load_key_files(home: &Home, stored: &KeyRingFile) -> Result<RootKeys, HomeErr
 
 /// The paths of a key during a rotation.
 struct RotationPaths {
-    /// The file with the new key.
+    /// The temporary file with the new key.
     staged: PathBuf,
     /// The file that the new key replaces.
     target: PathBuf,

@@ -1,4 +1,5 @@
-//! The stored form of the key ring: `keyring.json`, and its redundant copy `keyring.copy`.
+//! The stored form of the [key ring](crate::KeyRing), which has the current and the previous root keys. It's
+//! stored twice, as `keyring.json` and `keyring.copy`.
 
 use std::path::Path;
 use std::{fs, io};
@@ -10,16 +11,23 @@ use strongroom_model::{Hash, hex};
 
 use crate::{Home, KeyFile, RootKeys, files};
 
+/// The number of bytes in a key's ID and in the checksum, before hexadecimal encoding.
+const KEY_ID_LEN: usize = 16;
+const CHECKSUM_LEN: usize = 16;
+
 /// The IDs of a home directory's current root keys, and its encrypted previous keys.
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyRingFile {
     /// The storage format of the home directory.
     pub(crate) format: u32,
+    /// The [`key_id`] of `root.key`.
     pub(crate) root_id: String,
+    /// The [`key_id`] of `maker.key`.
     pub(crate) maker_id: String,
     /// Whether the current keys are kept outside the home directory.
     pub(crate) is_external: bool,
-    /// The previous keys, sealed under the current root key, in hexadecimal. Empty until the first rotation.
+    /// The previous keys, encrypted under the current root key, in hexadecimal. Empty until the first
+    /// rotation.
     pub(crate) sealed: String,
 }
 
@@ -40,7 +48,7 @@ impl KeyRingFile {
     /// Parses a file. Returns `None` if the JSON or the checksum is invalid.
     pub(crate) fn decode(json: &[u8]) -> Option<Self> {
         let WithChecksum::<Self> { content, checksum } = serde_json::from_slice(json).ok()?;
-        (content.checksum() == checksum).then_some(content)
+        if content.checksum() == checksum { Some(content) } else { None }
     }
 
     /// Updates `keyring.json` and its copy. `keyring.json` takes precedence, so a failure to write the copy
@@ -70,7 +78,7 @@ impl KeyRingFile {
         key_id(key) == *stored_id
     }
 
-    /// Returns the first key of the pair that doesn't have its stored ID, if any.
+    /// Returns the first key in the pair that doesn't match its stored ID, if any.
     pub(crate) fn first_mismatch(&self, keys: &RootKeys) -> Option<KeyFile> {
         if !self.matches(KeyFile::Root, &keys.root) {
             Some(KeyFile::Root)
@@ -84,13 +92,13 @@ impl KeyRingFile {
     fn checksum(&self) -> String {
         let Self { format, root_id, maker_id, is_external, sealed } = self;
         let text = format!("{format} {root_id} {maker_id} {is_external} {sealed}");
-        hex(&mac::hmac(Hash::Sha256, b"strongroom key ring", &[text.as_bytes()])[..16])
+        hex(&mac::hmac(Hash::Sha256, b"strongroom key ring", &[text.as_bytes()])[..CHECKSUM_LEN])
     }
 }
 
 /// Derives an ID that identifies a key without revealing it.
 pub(crate) fn key_id(key: &SealingKey) -> String {
-    hex(&key.derive("key ring id").to_bytes()[..16])
+    hex(&key.derive("key ring id").to_bytes()[..KEY_ID_LEN])
 }
 
 fn write_if_changed(path: &Path, content: &[u8]) -> io::Result<()> {

@@ -1,4 +1,5 @@
 //! Reads the root keys from their source: files in the home directory, systemd's credentials, or a command.
+//! `root.key` protects the clusters. Backups need both `root.key` and `maker.key`.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -70,7 +71,8 @@ impl KeySource {
         }
 
         if let Some(path) = env::var_os("CREDENTIALS_DIRECTORY").filter(|path| !path.is_empty()) {
-            // The key files have the same names there as in a home directory.
+            // Use `Home` to build the paths, because the key files have the same names as in a home
+            // directory.
             let credentials = Home::new(path);
             if credentials.root_key().exists() || credentials.maker_key().exists() {
                 return Self::Credentials(credentials.path().to_owned());
@@ -88,8 +90,8 @@ impl KeySource {
     /// Reads the keys. Never creates a missing key.
     pub(crate) fn read(&self, home: &Home) -> Result<RootKeys, HomeError> {
         match self {
-            // Verifying audit logs needs only `root.key`, so a missing `maker.key` is replaced by a random
-            // key, which opens no backup.
+            // Tolerate a missing `maker.key`, because some callers, such as the verification of audit logs,
+            // need only `root.key`. The random substitute can't decrypt any backup.
             Self::Files if !home.maker_key().exists() => {
                 Ok(RootKeys { root: read_key(&home.root_key())?, maker: SealingKey::generate() })
             }
@@ -128,14 +130,15 @@ impl KeyCommand {
         let mut command = Command::new(self.program());
         command.args(self.command.iter().skip(1)).stdin(Stdio::null()).stdout(Stdio::piped());
 
-        // With its own process group, a timeout also kills the command's children, such as those of a shell.
+        // Run the command in its own process group, so that a timeout also kills its children.
         let mut group = Group::spawn(&mut command)?;
         let status = self.wait(&mut group)?;
         if !status.success() {
             return Err(KeyCommandError::Failed(status));
         }
 
-        // Don't wait for the end of the output: an agent that the command started may keep the pipe open.
+        // Read only the output that is already there. A background process that the command started, such as
+        // a key agent, may keep the pipe open.
         let stdout = group.child.stdout.take().expect("the output is a pipe");
         let output = read_secret(read_without_waiting(stdout)?)?;
         parse_output(&output).ok_or(KeyCommandError::Output)
@@ -173,8 +176,8 @@ fn read_key(path: &Path) -> Result<SealingKey, HomeError> {
     SealingKey::from_bytes(bytes).map_err(|error| key_file_error(path, KeyFileError::Damaged(error)))
 }
 
-/// Reads up to [`MAX_SECRET_LEN`] bytes. The buffer is never reallocated, which would leave an unwiped copy
-/// of the secret in memory.
+/// Reads up to [`MAX_SECRET_LEN`] bytes. The buffer has a fixed size, because growing it would leave an
+/// unwiped copy of the secret in memory.
 fn read_secret(mut reader: impl Read) -> io::Result<Blob> {
     let mut bytes = Blob::zeroed(MAX_SECRET_LEN);
     let mut len = 0;
@@ -193,8 +196,8 @@ fn read_secret(mut reader: impl Read) -> io::Result<Blob> {
 
 /// Parses a key command's output: both keys as raw bytes, or as hexadecimal digits with optional whitespace.
 fn parse_output(output: &[u8]) -> Option<RootKeys> {
-    // 64 ASCII bytes aren't accepted as raw keys, because they are probably a message, or a single key in
-    // hexadecimal. In practice, 64 random bytes are never all ASCII.
+    // Treat the output as raw keys only if it isn't pure ASCII. 64 ASCII bytes are probably a message or a
+    // single key in hexadecimal, and in practice, 64 random bytes are never all ASCII.
     if !output.is_ascii() {
         return RootKeys::from_bytes(output);
     }

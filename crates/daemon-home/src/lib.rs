@@ -1,8 +1,9 @@
 //! The daemon's home directory: its files, their permissions, its lock, and its root keys.
 //!
-//! [`Home`] names the files, which `docs/internals/storage.md` describes. [`KeyRing`] holds the root keys,
-//! and [`Inventory`] lists the parts that the installation must have. [`ClientFile`] and [`SavedPasswords`]
-//! edit the files that commands maintain for clients.
+//! [`Home`] provides the paths of the files, which `docs/internals/storage.md` describes. [`KeyRing`] holds
+//! the root keys, which encrypt clusters and backups. [`Inventory`] lists the clusters, AWS API records and
+//! files that must exist. [`ClientFile`] and [`SavedPasswords`] edit the files that commands maintain for
+//! clients.
 
 #![forbid(unsafe_code)]
 

@@ -38,21 +38,23 @@ impl Home {
         }
         write_pid(&mut file).map_err(|error| HomeError::io("write", &path, error))?;
 
-        // A killed daemon leaves its port file behind, and commands trust that file while the lock is held.
-        // If the removal fails, the daemon reports the cause when it starts listening.
+        // In portable mode, the control socket is a file with a TCP port. Remove a killed daemon's file,
+        // because commands trust it once the lock is held. If that fails, the daemon reports the cause when
+        // it starts listening.
         if strongroom_os::is_portable() {
             let _ = std::fs::remove_file(self.control());
         }
         Ok(file)
     }
 
-    /// Returns whether this path still leads to the home directory that `locked` has locked. After that
-    /// directory is deleted, another daemon can create a new one at the same path.
+    /// Returns whether this path still refers to the same directory as when [`Self::acquire_lock`] returned
+    /// `locked`. After that directory is deleted, another daemon can create a new one at the same path.
     pub fn is_same_as_locked(&self, locked: &File) -> bool {
         match (files::status(&self.lock()), files::status_of(locked)) {
             (Ok(on_disk), Ok(held)) => on_disk.identity == held.identity,
+            // If only the lock file was deleted, assume that the directory is still the same.
             (Err(error), _) if error.kind() == ErrorKind::NotFound => self.path().exists(),
-            // Any other error may be a transient disk problem, and doesn't prove that the directory is gone.
+            // Assume the same after any other error, which may be a transient disk problem.
             _ => true,
         }
     }

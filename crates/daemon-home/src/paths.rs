@@ -36,17 +36,19 @@ impl Home {
         &self.0
     }
 
-    /// The file with the root key, which encrypts the masking keys of all clusters.
+    /// The file with the root key, which encrypts the keys that protect each cluster's key material.
     pub fn root_key(&self) -> PathBuf {
         self.0.join("root.key")
     }
 
-    /// The file with the second key that backups need, in addition to a key derived from the root key.
+    /// The file with the key that emulates the HSM manufacturer's backup key. Backups need both this key and
+    /// the root key.
     pub fn maker_key(&self) -> PathBuf {
         self.0.join("maker.key")
     }
 
-    /// The file with the IDs of the root keys and the sealed previous root keys, followed by its copy.
+    /// The paths of `keyring.json` and of its copy, in that order. Both store the IDs of the current root
+    /// keys, and the encrypted previous keys.
     pub fn key_ring(&self) -> [PathBuf; 2] {
         ["keyring.json", "keyring.copy"].map(|name| self.0.join(name))
     }
@@ -56,7 +58,7 @@ impl Home {
         self.0.join("clock.json")
     }
 
-    /// The marker that exists while several parts of a backup are being restored.
+    /// The marker file that exists while a restore replaces several clusters, API stores or files.
     pub fn restoring(&self) -> PathBuf {
         self.0.join("restoring.json")
     }
@@ -76,17 +78,17 @@ impl Home {
         self.0.join(SavedPasswords::FILE)
     }
 
-    /// The file with the console's address and access token.
+    /// The file with the web console's address and access token.
     pub fn console(&self) -> PathBuf {
         self.0.join("console.json")
     }
 
-    /// The file with the address of etcd. It exists only if the installation stores clusters in etcd.
+    /// The file with the address of etcd. It exists only if the daemon stores clusters in etcd.
     pub fn store_settings(&self) -> PathBuf {
         self.0.join("store.json")
     }
 
-    /// The directory in which this machine records what it has acknowledged of the stores in etcd.
+    /// The directory with this machine's local state for the stores in etcd, such as their commit markers.
     pub fn shared(&self) -> PathBuf {
         self.0.join("etcd")
     }
@@ -121,7 +123,8 @@ impl Home {
         self.clusters().join(name)
     }
 
-    /// The commit marker of a local cluster, which holds the store's last acknowledged revision.
+    /// The commit marker of a local cluster: a file with the store's last acknowledged revision, which
+    /// reveals lost writes and rollbacks.
     pub fn commit_marker(&self, name: &str) -> PathBuf {
         self.clusters().join(format!("{name}.witness"))
     }
@@ -131,12 +134,12 @@ impl Home {
         self.shared().join(format!("{name}.witness"))
     }
 
-    /// The file with which version 0.5 marked a cluster that has no slot.
+    /// The file with which version 0.5 marked a cluster that has no slot in `client.toml`.
     pub fn legacy_slot_marker(&self, cluster: &str) -> PathBuf {
         self.clusters().join(format!("{cluster}.no-slot"))
     }
 
-    /// The directory with the backup archives and their catalog entries.
+    /// The directory with the backups: their archives, and the files with their properties.
     pub fn backups(&self) -> PathBuf {
         self.0.join("backups")
     }
@@ -176,13 +179,13 @@ impl Home {
         self.authorities().join("aws-apis.crt")
     }
 
-    /// The chain with the certificate that links [`Self::api_ca`] to [`Self::customer_ca`], followed by
-    /// [`Self::api_ca`] itself.
+    /// The certificate chain for the AWS APIs. It has a certificate that links [`Self::api_ca`] to
+    /// [`Self::customer_ca`], followed by [`Self::api_ca`] itself.
     pub fn api_chain(&self) -> PathBuf {
         ListedFile::ApiChain.path(self)
     }
 
-    /// The directory with the public keys and certificates that a seed file has put into a cluster.
+    /// The directory with a cluster's public keys and certificates that were created from a seed file.
     pub fn public_files(&self, cluster: &str) -> PathBuf {
         self.0.join("public").join(cluster)
     }

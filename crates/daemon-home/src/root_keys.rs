@@ -12,7 +12,7 @@ use strongroom_os::files::{User, access, command_to_restrict, command_to_take_ow
 use crate::volume::is_mounted_secret;
 use crate::{Home, HomeError, files};
 
-/// A pair of root keys. Backups need both keys, and everything else needs only `root`.
+/// A pair of root keys. Backups need both keys. Everything else, such as the clusters, needs only `root`.
 pub struct RootKeys {
     /// The content of `root.key`.
     pub root: SealingKey,
@@ -46,7 +46,7 @@ pub enum KeyFileError {
     OtherOwner {
         /// The file's owner.
         owner: User,
-        /// The user as whom the daemon runs.
+        /// The user that the daemon runs as.
         own: User,
         /// The shell command that fixes the ownership.
         command: String,
@@ -67,7 +67,7 @@ pub enum KeyFileError {
         "it was changed or removed, or belongs to another home directory: restore the file from your newest copy"
     )]
     Changed,
-    /// A key from the named external source doesn't match its ID in `keyring.json`.
+    /// A key from an external source doesn't match its ID in `keyring.json`. The string describes the source.
     #[error(
         "the key from {0} isn't the one of this home directory: provide the newest keys there, and restart the daemon"
     )]
@@ -83,7 +83,7 @@ pub enum KeyFileError {
 /// The reasons why a running daemon can't switch to other root keys, for a restore or a rotation.
 #[derive(Debug, thiserror::Error)]
 pub enum OtherKeysError {
-    /// A copy of a key has the wrong length.
+    /// The user's copy of a key file has the wrong length.
     #[error("the given {file} is damaged, it has {len} bytes: use another copy")]
     Damaged {
         /// The name of the key file.
@@ -91,7 +91,8 @@ pub enum OtherKeysError {
         /// The length of the copy, in bytes.
         len: usize,
     },
-    /// The keys come from the named external source, to which the daemon never writes.
+    /// The keys come from an external source, to which the daemon never writes. The string describes the
+    /// source.
     #[error(
         "the backup needs other root keys than those from {0}, and the daemon never writes keys: provide the backup's \
          keys there, restart the daemon, and restore again"
@@ -183,8 +184,8 @@ fn parse_copy(bytes: &Blob, file: &'static str) -> Result<SealingKey, OtherKeysE
     SealingKey::from_bytes(bytes.clone()).map_err(|_| OtherKeysError::Damaged { file, len: bytes.len() })
 }
 
-/// Loads a key. If its file is missing, creates the key, unless one of the `protected` directories has
-/// content.
+/// Loads a key, or creates it if its file is missing. Fails instead of creating the key if one of the
+/// `protected` directories has content, because that content is encrypted under the missing key.
 fn load_or_create_key(home: &Home, path: &Path, protected: &[PathBuf]) -> Result<SealingKey, HomeError> {
     if let Some(key) = load_key(home, path)? {
         return Ok(key);
@@ -224,7 +225,7 @@ pub(crate) fn load_key(home: &Home, path: &Path) -> Result<Option<SealingKey>, H
 
 /// Checks that a key file belongs to the current user and is private, or is a mounted Kubernetes Secret.
 fn check_access(home: &Home, path: &Path) -> Result<(), KeyFileError> {
-    // If the metadata can't be read, the caller's attempt to read the file reports the cause.
+    // Skip the check if the metadata can't be read. The caller's attempt to read the file reports the cause.
     let Ok(access) = access(path) else { return Ok(()) };
     if is_mounted_secret(path, &access) {
         return Ok(());
@@ -241,8 +242,8 @@ fn check_access(home: &Home, path: &Path) -> Result<(), KeyFileError> {
     Ok(())
 }
 
-/// Returns the files that an advised command should fix. Users copy both key files together, so both usually
-/// have the same wrong owner or mode.
+/// Returns the paths for the `chown` or `chmod` command that an error recommends. It covers both key files,
+/// because users copy them together, so both usually have the same wrong owner or mode.
 fn existing_key_files(home: &Home) -> Vec<PathBuf> {
     [home.root_key(), home.maker_key()].into_iter().filter(|path| path.exists()).collect()
 }

@@ -1,5 +1,8 @@
 //! The content of `secrets.json`: the saved passwords and approval keys of each cluster. Commands write the
 //! file. The daemon reads it to include it in backups, and to compare it with the clusters' users.
+//!
+//! *Officers* manage users, and *crypto users* own and use keys. An officer signs with an *approval key* to
+//! approve an operation that needs a quorum.
 
 use std::collections::BTreeMap;
 
@@ -26,15 +29,15 @@ pub struct ClusterSecrets {
     /// The officers other than `admin`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_officers: Vec<UserSecret>,
-    /// The approval keys of officers. They are stored separately from the passwords, because a password that
-    /// turns out to be wrong is removed, and its user's key must stay.
+    /// The officers' approval keys. They are stored separately from the passwords, so that a key is kept when
+    /// its user's password turns out to be wrong and is removed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub approval_keys: BTreeMap<UserName, ApprovalKey>,
     /// The crypto users. Commands use the first one by default.
     #[serde(default)]
     pub crypto_users: Vec<UserSecret>,
-    /// The name of the default crypto user, if that user's password was wrong and has been removed. The name
-    /// keeps commands from falling back to the next user.
+    /// The name of the default crypto user, if that user's password was wrong and has been removed. Without
+    /// the name, commands would silently switch to the next user in the list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_crypto_user: Option<UserName>,
 }
@@ -47,8 +50,8 @@ pub struct UserSecret {
     pub username: UserName,
     /// The user's password, in plaintext.
     pub password: String,
-    /// Whether the password came from a prompt or from standard input. `strongroom up` never prints such a
-    /// password.
+    /// Whether the password came from a prompt or from standard input, and so has never been displayed.
+    /// `strongroom up` never prints such a password.
     #[serde(default, rename = "unseen", skip_serializing_if = "std::ops::Not::not")]
     pub is_unseen: bool,
 }
@@ -98,7 +101,7 @@ impl SavedPasswords {
     /// The name of the file, in a home directory and in backup archives.
     pub const FILE: &str = "secrets.json";
 
-    /// Reads a home directory's `secrets.json`. A missing or corrupt file yields no passwords.
+    /// Reads a home directory's `secrets.json`. A missing or corrupt file is treated as empty.
     pub fn read(home: &Home) -> Self {
         match read_at_most(&home.secrets(), MAX_FILE_MIB) {
             Ok(content) => Self::parse(&Blob::from(content)),
@@ -106,7 +109,7 @@ impl SavedPasswords {
         }
     }
 
-    /// Parses the content of `secrets.json`. Corrupt content yields no passwords.
+    /// Parses the content of `secrets.json`. Corrupt content is treated as empty.
     pub fn parse(content: &[u8]) -> Self {
         let Ok(text) = strongroom_text::decode(content) else { return Self::default() };
         strongroom_text::from_json(&text).unwrap_or_default()
@@ -179,7 +182,8 @@ impl SavedPasswords {
         match role {
             Role::Admin if user.username == UserName::first_officer() => secrets.officer = Some(user),
             Role::Admin => secrets.other_officers.push(user),
-            // The default crypto user, whose wrong password was removed, returns to the front.
+            // If the default crypto user's wrong password was removed earlier, put the user back at the
+            // front.
             Role::CryptoUser if secrets.first_crypto_user.as_ref() == Some(&user.username) => {
                 secrets.first_crypto_user = None;
                 secrets.crypto_users.insert(0, user);
@@ -192,10 +196,10 @@ impl SavedPasswords {
     /// Removes a password that turned out to be wrong. If its user is the default crypto user, that user
     /// remains the default.
     pub fn discard_wrong_password(&mut self, cluster: &str, role: Role, name: &UserName) {
-        let is_first = role == Role::CryptoUser && self.first(cluster, role).as_ref() == Some(name);
+        let is_default_user = role == Role::CryptoUser && self.first(cluster, role).as_ref() == Some(name);
         self.remove_password(cluster, role, name);
 
-        if is_first && let Some(secrets) = self.0.get_mut(cluster) {
+        if is_default_user && let Some(secrets) = self.0.get_mut(cluster) {
             secrets.first_crypto_user = Some(name.clone());
         }
     }

@@ -14,6 +14,8 @@ use crate::{Home, HomeError};
 pub(crate) const HOME_MODE: u32 = 0o711;
 /// The read and write permissions of the group and of other users.
 const OTHERS_READ_WRITE: u32 = 0o066;
+/// The argument for [`check_private`] that makes it check only the owner.
+const NO_FORBIDDEN_BITS: u32 = 0;
 
 impl Home {
     /// Creates the home directory and its subdirectories if they are missing, and checks their permissions.
@@ -46,7 +48,8 @@ impl Home {
         ];
         for (path, mode) in subdirectories {
             make_directory(&path, mode)?;
-            check_private(&path, !mode & 0o777, mode)?;
+            let forbidden_bits = !mode & 0o777;
+            check_private(&path, forbidden_bits, mode)?;
         }
         Ok(())
     }
@@ -57,9 +60,10 @@ impl Home {
         let Ok(entries) = fs::read_dir(self.sockets()) else { return };
 
         for path in entries.flatten().map(|entry| entry.path()) {
-            // Select by name rather than by file type, because portable mode uses port files as sockets.
+            // Select by name rather than by file type, because portable mode (for Windows and macOS) uses
+            // regular files in place of sockets.
             if path.extension().is_some_and(|extension| extension == "sock" || extension == "faults") {
-                // If a file can't be removed, the daemon reports the error when it creates that socket.
+                // Ignore errors. If a file remains, the daemon reports the cause when it creates that socket.
                 let _ = fs::remove_file(path);
             }
         }
@@ -73,13 +77,15 @@ impl Home {
             result => return result,
         };
 
-        // Advising `chmod` would be harmful for a directory that other users need for another purpose.
+        // The error `exposed` tells the user to run `chmod`. That would break a directory that other users
+        // need for another purpose, so return a different error for such a directory.
         if self.is_used_for_something_else() {
             return Err(HomeError::NoHome { path: self.path().to_owned() });
         }
 
-        // Only the owner can change the mode. Kubernetes creates writable volumes that another user owns.
-        match check_private(self.path(), 0, HOME_MODE) {
+        // Only the owner can run `chmod`, so check the owner, too. Kubernetes creates writable volumes that
+        // another user owns, and for those, the error recommends a subdirectory.
+        match check_private(self.path(), NO_FORBIDDEN_BITS, HOME_MODE) {
             Ok(()) => Err(exposed),
             Err(HomeError::NotOurs { path, owner }) if is_writable(&path) => {
                 Err(HomeError::SharedVolume { path, owner })
@@ -88,7 +94,8 @@ impl Home {
         }
     }
 
-    /// Returns whether the path isn't a directory, or contains files but none that a home directory has.
+    /// Returns whether the path isn't a readable directory, or contains only files that are unrelated to
+    /// Strongroom.
     fn is_used_for_something_else(&self) -> bool {
         let is_used = match fs::read_dir(self.path()) {
             Ok(entries) => entries.flatten().any(|entry| entry.file_name() != LOST_AND_FOUND),
@@ -127,7 +134,7 @@ pub fn check_private(path: &Path, forbidden: u32, advised_mode: u32) -> Result<(
 /// Creates a directory with `mode`. An existing directory keeps its mode, which its owner may have chosen.
 pub fn make_directory(path: &Path, mode: u32) -> Result<(), HomeError> {
     match create_directory(path, mode) {
-        // The umask may have cleared bits of `mode` during the creation.
+        // Set the mode again, because the umask may have cleared some of its bits.
         Ok(()) => set_mode(path, mode).map_err(|error| HomeError::io("set the mode of", path, error)),
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
         Err(error) => Err(HomeError::io("make", path, error)),

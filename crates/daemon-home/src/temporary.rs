@@ -2,7 +2,8 @@
 //!
 //! A marker file identifies a temporary home directory. Unlike a command-line option, the marker outlasts a
 //! restart and is seen by all commands. Unlike an environment variable, it doesn't affect other home
-//! directories. The marker contains the directory's canonical path, so a copy of the directory is durable.
+//! directories. The marker contains the directory's canonical path, so it has no effect in a copy of the
+//! directory.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -10,6 +11,9 @@ use std::path::PathBuf;
 use strongroom_os::files::{self, IfExists, PRIVATE};
 
 use crate::{Home, HomeError};
+
+/// The maximum size of the marker file that is read, in MiB.
+const MAX_MARKER_MIB: u64 = 1;
 
 impl Home {
     /// Prepares the home directory and marks it as temporary, so that no process flushes its files.
@@ -27,12 +31,13 @@ impl Home {
 
     /// Disables this process's flushes inside the home directory, if the directory is marked as temporary.
     pub fn skip_flushes_if_temporary(&self) {
-        let Ok(marked_path) = files::read_regular(&self.temporary_marker(), 1) else { return };
+        let Ok(marked_path) = files::read_regular(&self.temporary_marker(), MAX_MARKER_MIB) else { return };
         let Ok(canonical) = files::canonical(self.path()) else { return };
 
         if marked_path == canonical.as_os_str().as_encoded_bytes() {
             files::skip_flushes_in(self.path());
-            // Stores access their files by canonical paths, which differ if the path has a symbolic link.
+            // Register the canonical path, too, because the databases use it. It differs if the path contains
+            // a symbolic link.
             files::skip_flushes_in(&canonical);
         }
     }
@@ -41,8 +46,8 @@ impl Home {
         let marker = self.temporary_marker();
         let canonical = files::canonical(self.path())?;
 
-        // A copied directory still has the marker of its original. Remove that marker instead of truncating
-        // it, because ext4 writes a truncated and rewritten file to disk immediately.
+        // Remove any existing marker, such as the original's in a copied directory. Don't truncate it
+        // instead, because ext4 writes a truncated and rewritten file to disk immediately.
         let _ = std::fs::remove_file(&marker);
         files::create(&marker, PRIVATE, IfExists::Fail)?.write_all(canonical.as_os_str().as_encoded_bytes())
     }

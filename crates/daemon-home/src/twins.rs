@@ -1,5 +1,8 @@
-//! Stores a copy of each twin's file as `twins/CLUSTER/NAME`. A copy keeps the original's file name, because
-//! the twin's error messages cite that name.
+//! Stores the files of twins. A *twin* is a cluster that imitates another PKCS#11 device, and its *twin file*
+//! describes that device's behavior.
+//!
+//! The home directory has a copy of each twin file as `twins/CLUSTER/NAME`. The copy keeps the original's
+//! name, because the twin's error messages cite that name.
 
 use std::fs;
 use std::path::Path;
@@ -8,11 +11,11 @@ use crate::setup::HOME_MODE;
 use crate::{Home, HomeError, files, make_directory};
 
 const TWINS_DIRECTORY: &str = "twins";
-/// Twin files are public, because the module reads them inside the programs of other users.
+/// Twin files are readable by all users, because the PKCS#11 module reads them in other users' processes.
 const TWIN_FILE_MODE: u32 = files::PUBLIC;
 
 impl Home {
-    /// Saves the file of a cluster's twin, and returns its path relative to the home directory.
+    /// Saves a cluster's twin file, and returns its path relative to the home directory.
     ///
     /// # Errors
     ///
@@ -51,7 +54,7 @@ impl Home {
     }
 
     /// Splits `twins/CLUSTER/NAME` into the cluster and the file name. Returns `None` for any other path,
-    /// including a path that would lead out of the directory.
+    /// including one that would escape from the directory.
     pub fn parse_twin_path(path: &str) -> Option<(&str, &str)> {
         let relative = path.strip_prefix(TWINS_DIRECTORY)?.strip_prefix('/')?;
         relative.split_once('/').filter(|(cluster, name)| is_file_name(cluster) && is_file_name(name))

@@ -3,7 +3,8 @@
 //! At each mount, the kubelet assigns all files of a volume to the pod's `fsGroup`, adds permissions for that
 //! group, and sets the setgid bit of directories
 //! (<https://github.com/kubernetes/kubernetes/blob/master/pkg/volume/volume_linux.go>). Strongroom tolerates
-//! these modes only if the group has no other users, who could have read the keys or changed the settings.
+//! these modes only if the group has no other members. Such members could have read the keys or changed the
+//! settings.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -17,6 +18,9 @@ use crate::{Home, HomeError};
 pub(crate) const LOST_AND_FOUND: &str = "lost+found";
 /// The mode bits that the kubelet adds to a directory: setgid, and all permissions for the group.
 const KUBELET_BITS: u32 = 0o2070;
+/// The read and write permissions for users outside the group.
+const WORLD_READ_WRITE: u32 = 0o006;
+const ROOT_USER_ID: u32 = 0;
 
 impl Home {
     /// Removes the group permissions that the kubelet has added throughout the home directory. Does nothing
@@ -59,9 +63,10 @@ pub fn check_secret_file(path: &Path) -> Result<(), HomeError> {
         return Ok(());
     }
 
-    // For a file of root, advising only `chmod` would leave the current user unable to read the file.
     let mode = access.mode & 0o777;
-    if access.owner.id() == Some(0) && !access.owner.is_current() {
+    // A file that belongs to root needs different advice. After a mere `chmod`, the current user couldn't
+    // read it.
+    if access.owner.id() == Some(ROOT_USER_ID) && !access.owner.is_current() {
         return Err(HomeError::ExposedByRoot { path: path.to_owned(), mode });
     }
     Err(HomeError::Exposed { path: path.to_owned(), mode, wanted: PRIVATE })
@@ -70,18 +75,19 @@ pub fn check_secret_file(path: &Path) -> Result<(), HomeError> {
 /// Returns whether a file is as private as a mounted Kubernetes Secret can be: root owns it, and only the
 /// pod's group can read it.
 pub(crate) fn is_mounted_secret(path: &Path, access: &Access) -> bool {
-    // A process that runs as root could make a writable file of its own private, so it must not accept 0640.
+    // Accept 0640 only if this process doesn't run as root. Root owns the writable file, and can make it
+    // private.
     let has_secret_mode = access.mode == 0o440 || (access.mode == 0o640 && !access.owner.is_current());
-    access.owner.id() == Some(0) && has_secret_mode && has_private_group(path)
+    access.owner.id() == Some(ROOT_USER_ID) && has_secret_mode && has_private_group(path)
 }
 
 /// Returns whether a directory has the bits that the kubelet adds, and other users can't read or write it.
 const fn is_kubelet_mode(mode: u32) -> bool {
-    mode & KUBELET_BITS == KUBELET_BITS && mode & 0o006 == 0
+    mode & KUBELET_BITS == KUBELET_BITS && mode & WORLD_READ_WRITE == 0
 }
 
-/// Clears the setgid bit, and each group permission that other users don't have, too. The group keeps the
-/// remaining permissions, because the pod's application belongs to the group and must reach the sockets.
+/// Clears the setgid bit, and reduces the group's permissions to those that all other users have. The group
+/// must keep those, because the pod's application belongs to the group and must reach the sockets.
 const fn restricted_mode(mode: u32) -> u32 {
     let others_as_group_bits = (mode & 0o007) << 3;
     mode & (!KUBELET_BITS | others_as_group_bits)
@@ -98,7 +104,7 @@ fn restrict_tree(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         for entry in fs::read_dir(path)? {
             let child = entry?.path();
-            // Two errors are expected: a running daemon can remove files during the walk, and a read-only
+            // Ignore two expected errors: a running daemon can remove files during the walk, and a read-only
             // Secret can be mounted inside the tree.
             if !child.is_symlink()
                 && let Err(error) = restrict_tree(&child)

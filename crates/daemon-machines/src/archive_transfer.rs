@@ -1,7 +1,10 @@
-//! Copies encrypted backup archives between machines, in parts that pass through etcd.
+//! Copies encrypted backup archives between machines, through etcd.
 //!
-//! The receiving machine writes a request for one part. Any other machine that has the archive replaces that
-//! request with the part.
+//! An archive is transferred in *parts* of up to [`MAX_PART_SIZE`] bytes. For each part:
+//!
+//! 1. The receiving machine writes a request with the backup's ID and an offset.
+//! 2. Another machine that has the archive deletes the request and writes the part, in one transaction.
+//! 3. The receiving machine reads the part and deletes it.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -23,26 +26,26 @@ const MAX_PART_SIZE: u64 = 1024 * 1024;
 /// The maximum time that a machine waits for one part.
 const PART_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay between checks whether a requested part has arrived.
-const POLL_DELAY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl SharedStores {
     /// Responds to another machine's request for a part of an archive. Returns false if the request is this
     /// machine's own, if this machine doesn't have the archive, or if the request is no longer pending.
     pub fn send_part(&self, backups: &Backups, record: &EtcdRecord) -> Result<bool, MachinesError> {
-        let requester = &record.key[self.key(keys::ARCHIVE_REQUESTS, &[]).len()..];
+        let requester_id = &record.key[self.key(keys::ARCHIVE_REQUESTS, &[]).len()..];
         let request: ArchiveRequest = decode(&record.value)?;
-        if requester == self.daemon.0 {
+        if requester_id == self.daemon.0 {
             return Ok(false);
         }
 
         let Some(part) = read_part(backups, request) else { return Ok(false) };
 
-        // The condition ensures that only one machine responds.
+        // Require that the request is unchanged, so that only the first machine to respond succeeds.
         let response = self.transact(Transaction {
             when: vec![(record.key.clone(), record.mod_revision)],
             then: vec![
                 Operation::Delete(record.key.clone()),
-                Operation::Put(self.key(keys::ARCHIVE_PARTS, requester), encode(&part)),
+                Operation::Put(self.key(keys::ARCHIVE_PARTS, requester_id), encode(&part)),
             ],
             ..Transaction::default()
         })?;
@@ -70,11 +73,12 @@ impl SharedStores {
         let part = self.wait_for_part(&part_key)?;
 
         self.execute(vec![Operation::Delete(request_key), Operation::Delete(part_key)])?;
+        // Discard a part that responds to a different request.
         Ok(part.filter(|part| part.request == *request))
     }
 
-    /// Polls `key` until it has a part. Returns `None` after [`PART_TIMEOUT`], or if no other daemon is
-    /// running.
+    /// Polls the etcd key `key` until a part is stored there. Returns `None` after [`PART_TIMEOUT`], or if no
+    /// other daemon is running.
     fn wait_for_part(&self, key: &[u8]) -> Result<Option<ArchivePart>, MachinesError> {
         let deadline = Instant::now() + PART_TIMEOUT;
         loop {
@@ -84,7 +88,7 @@ impl SharedStores {
             if Instant::now() >= deadline || self.running().is_empty() {
                 return Ok(None);
             }
-            std::thread::sleep(POLL_DELAY);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }
@@ -98,12 +102,13 @@ impl OtherMachines for SharedStores {
             let part = self.fetch_part(id, offset)?;
             target.write_all(&part.content).map_err(|error| BackupError::OtherMachines(error.into()))?;
             offset += part.content.len() as u64;
-            if offset >= part.len {
+            let archive_len = part.len;
+            if offset >= archive_len {
                 return Ok(());
             }
 
             // Stop if the transfer makes no progress, or would exceed the maximum size of an archive.
-            if part.content.is_empty() || part.len > MAX_ARCHIVE_SIZE as u64 {
+            if part.content.is_empty() || archive_len > MAX_ARCHIVE_SIZE as u64 {
                 return Err(BackupError::ChangedWhileCopied { id: id.to_owned() });
             }
         }
@@ -112,13 +117,13 @@ impl OtherMachines for SharedStores {
     fn probe(&self, id: &str) -> Result<(), BackupError> {
         let _guard = self.transfer_lock.lock();
 
-        // A part beyond the end of the archive is empty, so the response transfers no content.
+        // Request a part beyond the end of the archive, so that the response has no content.
         self.fetch_part(id, u64::MAX)?;
         Ok(())
     }
 
     fn running(&self) -> BTreeSet<DaemonId> {
-        // Every daemon opens the list of backups, so the members of that store are all daemons.
+        // Every daemon opens the store with the list of backups, so that store's users are all the daemons.
         self.record_stores_in_use()
             .into_iter()
             .filter(|(name, _)| *name == BACKUPS)
@@ -129,7 +134,8 @@ impl OtherMachines for SharedStores {
     }
 
     fn have_rotated(&self, keys: &KeyRing) -> bool {
-        // Backups must work while etcd is unreachable, so after an error, the last known key ring is used.
+        // Refresh the cached key ring, but ignore errors. Backups must work while etcd is unreachable, so the
+        // last known key ring is used then.
         let _ = self.read_keys();
         self.are_outdated(keys)
     }

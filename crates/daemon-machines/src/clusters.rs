@@ -1,8 +1,11 @@
 //! Opens and deletes the stores of clusters in etcd, and determines what happened to a missing cluster.
 //!
-//! A cluster that is missing from etcd wasn't necessarily deleted, because etcd may have been restored from a
-//! snapshot. A deletion therefore leaves a deletion record. The daemon trusts that record only after
-//! verifying that etcd still has everything that this machine has acknowledged.
+//! Each cluster has a *name record* in etcd. If that record is missing, the cluster wasn't necessarily
+//! deleted, because etcd may have been restored from a snapshot. A deletion therefore leaves a *deletion
+//! record*.
+//!
+//! The daemon trusts a deletion record only after verifying that etcd still has every change that this
+//! machine has acknowledged. A local file, the cluster's *commit marker*, identifies the last such change.
 
 use std::sync::Arc;
 
@@ -12,10 +15,11 @@ use strongroom_store::etcd::{
 };
 use strongroom_store::{Store, StoreError};
 
-use super::stores::keys;
+use super::stores::{ABSENT, keys};
 use super::{MachinesError, SharedStores, accepted_marker};
 
-/// The number of bytes of a cluster's encrypted name that form its tag, which is part of each of its keys.
+/// The length of a cluster's *tag*: the start of its encrypted name, which all etcd keys of its store
+/// contain.
 const TAG_LEN: usize = 25;
 
 /// What has happened in etcd to a cluster that this machine has served.
@@ -35,9 +39,9 @@ pub enum Fate {
     RolledBack,
 }
 
-/// Identifies the cluster that this daemon opened under a name, as opposed to later clusters with that name.
+/// Distinguishes the cluster that this daemon has opened from later clusters with the same name.
 #[derive(Clone, Copy)]
-pub(super) struct Creation {
+pub(super) struct OpenedCluster {
     /// The etcd revision that wrote the cluster's name record.
     pub(super) revision: EtcdRevision,
     /// Whether this process wrote the name record.
@@ -51,19 +55,21 @@ impl SharedStores {
         let name_key = self.name_key(name);
         let read_name = Operation::Get(name_key.clone());
         let if_absent = if is_new {
+            // The value is arbitrary. Only the record's existence and its revision matter.
             let register = Operation::Put(name_key.clone(), vec![1]);
             vec![register, read_name.clone(), Operation::Delete(self.deletion_key(name))]
         } else {
             vec![read_name.clone()]
         };
         let response = self.transact(Transaction {
-            when: vec![(name_key.clone(), 0)],
+            when: vec![(name_key.clone(), ABSENT)],
             then: if_absent,
             otherwise: vec![read_name],
             ..Transaction::default()
         })?;
 
-        // A new cluster has lost nothing. Any recorded loss concerns an earlier cluster with the same name.
+        // For a new cluster, clear any recorded loss of changes, which must concern an earlier cluster with
+        // the same name.
         let is_created = is_new && response.succeeded;
         if is_created {
             EtcdStore::accept_history(self.cluster_parts(name))?;
@@ -72,9 +78,11 @@ impl SharedStores {
 
         if let Some(record) = response.record(&name_key) {
             let mut opened = self.opened_clusters.lock();
-            if opened.get(name).is_none_or(|creation| creation.revision != record.mod_revision) {
-                opened
-                    .insert(name.to_owned(), Creation { revision: record.mod_revision, is_own: is_created });
+            if opened.get(name).is_none_or(|cluster| cluster.revision != record.mod_revision) {
+                opened.insert(
+                    name.to_owned(),
+                    OpenedCluster { revision: record.mod_revision, is_own: is_created },
+                );
             }
         }
 
@@ -103,7 +111,7 @@ impl SharedStores {
     /// Writes nothing to etcd if a cluster with the name exists.
     pub fn give_up(&self, name: &str, serial: &str) -> Result<(), MachinesError> {
         self.transact(Transaction {
-            when: vec![(self.name_key(name), 0)],
+            when: vec![(self.name_key(name), ABSENT)],
             then: vec![Operation::Put(self.deletion_key(name), self.cipher.encrypt(serial.as_bytes()))],
             ..Transaction::default()
         })?;
@@ -112,15 +120,16 @@ impl SharedStores {
         Ok(())
     }
 
-    /// Removes this machine's state for a cluster that no longer exists: its commit marker, and the marker of
-    /// `strongroom store accept`.
+    /// Removes this machine's state for a cluster that no longer exists: its commit marker, and the marker
+    /// file that `strongroom store accept` creates.
     pub fn remove_local_state(&self, name: &str) {
         self.opened_clusters.lock().remove(name);
         if let Err(error) = self.commit_marker(name).write(None) {
             tracing::warn!("{error}");
         }
 
-        // A leftover marker is harmless: a later cluster with this name would only skip some handles.
+        // Ignore errors. A leftover marker only makes a later cluster with this name skip some object
+        // handles.
         let _ = std::fs::remove_file(accepted_marker(&self.home, name));
     }
 
@@ -149,14 +158,14 @@ impl SharedStores {
         Ok(if is_same_cluster { Fate::GivenUp } else { Fate::Missing })
     }
 
-    /// Returns whether etcd's most recent list of clusters contains this name. A name that this process has
-    /// registered doesn't count, because moving a local cluster to etcd registers its name first.
+    /// Returns whether etcd's most recent list of clusters contains this name, unless this process registered
+    /// it. That exception is for a local cluster that is being moved to etcd, whose name is registered first.
     pub fn has_foreign_cluster(&self, name: &str) -> bool {
-        let is_own = self.opened_clusters.lock().get(name).is_some_and(|creation| creation.is_own);
+        let is_own = self.opened_clusters.lock().get(name).is_some_and(|cluster| cluster.is_own);
         !is_own && self.cluster_names.lock().iter().any(|other| other == name)
     }
 
-    /// Returns whether etcd has all changes of a cluster that this machine has acknowledged.
+    /// Returns whether etcd still has all changes to a cluster that this machine has acknowledged.
     pub fn has_checkpoint(&self, name: &str) -> Result<bool, StoreError> {
         EtcdStore::has_checkpoint(self.cluster_parts(name))
     }
@@ -170,7 +179,7 @@ impl SharedStores {
         EtcdStore::accept_history(self.cluster_parts(name))
     }
 
-    /// Checks that etcd hasn't lost acknowledged changes of a cluster, and publishes any loss to the other
+    /// Checks that etcd hasn't lost acknowledged changes to a cluster, and publishes any loss to the other
     /// machines. This also works if the whole cluster is missing from etcd.
     pub(super) fn check_cluster(&self, name: &str) -> Result<(), StoreError> {
         let response = self.read_name_records(name)?;
@@ -183,10 +192,10 @@ impl SharedStores {
         EtcdStore::check_history(self.cluster_parts(name))
     }
 
-    /// Returns whether the cluster that this daemon opened as `name` differs from the cluster whose name
-    /// record was written at the revision `created`.
-    pub(super) fn is_replaced(&self, name: &str, created: EtcdRevision) -> bool {
-        self.opened_clusters.lock().get(name).is_some_and(|creation| creation.revision != created)
+    /// Returns whether the cluster that this daemon opened as `name` has since been replaced by another one.
+    /// `name_revision` is the revision of the current name record.
+    pub(super) fn is_replaced(&self, name: &str, name_revision: EtcdRevision) -> bool {
+        self.opened_clusters.lock().get(name).is_some_and(|cluster| cluster.revision != name_revision)
     }
 
     /// Removes this machine's commit marker if its cluster was deleted or replaced, and etcd has lost
@@ -195,7 +204,8 @@ impl SharedStores {
         let mut marker = self.commit_marker(name);
         let Some(acknowledged) = marker.read()? else { return Ok(()) };
 
-        // A name record that is newer than the last acknowledged change belongs to another cluster.
+        // The cluster is also gone if the name record is newer than the last acknowledged change, because the
+        // record then belongs to another cluster.
         let is_gone = response
             .record(&self.name_key(name))
             .is_none_or(|record| record.mod_revision > acknowledged.etcd);
@@ -210,6 +220,7 @@ impl SharedStores {
         self.execute(vec![Operation::Get(self.name_key(name)), Operation::Get(self.deletion_key(name))])
     }
 
+    /// Returns the arguments for opening or checking a cluster's store.
     fn cluster_parts(&self, name: &str) -> EtcdParts {
         self.store_parts(
             self.cluster_prefix(keys::CLUSTER_STORES, name),
@@ -230,7 +241,7 @@ impl SharedStores {
         self.key(keys::CLUSTER_DELETIONS, &self.cipher.encrypt(name.as_bytes()))
     }
 
-    /// Returns the common prefix of a cluster's keys of one kind.
+    /// Returns the common prefix of a cluster's etcd keys. `kind` is one of the constants in [`keys`].
     fn cluster_prefix(&self, kind: &str, name: &str) -> Vec<u8> {
         let encrypted_name = self.cipher.encrypt(name.as_bytes());
         let mut prefix = self.key(kind, &encrypted_name[..TAG_LEN]);

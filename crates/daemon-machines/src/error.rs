@@ -1,4 +1,4 @@
-//! The error types for installations whose stores are in etcd.
+//! The error types for *installations* in etcd: groups of machines that share their clusters and root keys.
 
 use std::io;
 use std::path::PathBuf;
@@ -32,13 +32,15 @@ pub enum MachinesError {
         /// The address of etcd.
         etcd: String,
     },
-    /// This machine has no commit marker for the cluster.
+    /// This machine has no commit marker for the cluster, so it hasn't acknowledged any change that etcd
+    /// could have lost.
     #[error("this machine has no cluster {cluster} in etcd whose state it could miss")]
     NothingAcknowledged {
         /// The cluster's name.
         cluster: String,
     },
-    /// etcd has lost acknowledged changes. Each string names the affected stores, the reason, and the advice.
+    /// etcd has lost acknowledged changes, so the affected stores can't be used. Each string is a message
+    /// with the names of some stores, the reason, and advice.
     #[error("{}", .0.join(". Also "))]
     Stopped(Vec<String>),
     /// A cluster in etcd can't be opened.
@@ -56,7 +58,7 @@ pub enum MachinesError {
     Records {
         /// The API's name.
         name: &'static str,
-        /// The error of either store.
+        /// The error from the store in etcd or from the local store.
         error: StoreError,
     },
     /// The list of backups can't be shared.

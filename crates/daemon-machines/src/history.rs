@@ -1,4 +1,6 @@
-//! Checks at the daemon's start that etcd hasn't lost acknowledged changes of any store.
+//! Checks at the daemon's start that etcd hasn't lost any changes that were acknowledged as committed.
+//!
+//! etcd has one *store* for each cluster, one for each AWS API's records, and one for the list of backups.
 //!
 //! Restoring an etcd snapshot rolls back all stores together. The check therefore continues after the first
 //! loss, so that the other machines learn of every loss before this daemon aborts its start.
@@ -47,7 +49,7 @@ impl SharedStores {
     ///
     /// [`MachinesError::Stopped`] names the stores that have lost changes.
     pub fn check_histories(&self) -> Result<(), MachinesError> {
-        self.apply_accepted_records()?;
+        self.accept_records_if_requested()?;
 
         let mut clusters = BTreeSet::from_iter(self.poll()?.clusters);
         clusters.extend(acknowledged_clusters(&self.home));
@@ -69,9 +71,9 @@ impl SharedStores {
         if messages.is_empty() { Ok(()) } else { Err(MachinesError::Stopped(messages)) }
     }
 
-    /// Accepts etcd's state of the APIs' records and the list of backups, if `strongroom store accept` has
-    /// requested that.
-    fn apply_accepted_records(&self) -> Result<(), MachinesError> {
+    /// If a user has run `strongroom store accept`, accepts etcd's current state of the APIs' records and of
+    /// the list of backups, even if changes were lost.
+    fn accept_records_if_requested(&self) -> Result<(), MachinesError> {
         let marker = accepted_records_marker(&self.home);
         if !marker.exists() {
             return Ok(());
@@ -84,7 +86,8 @@ impl SharedStores {
         Ok(())
     }
 
-    /// Returns the stores of APIs and of the list of backups that this daemon has stopped using.
+    /// Returns the stores that this daemon has stopped using, among those for the APIs and the list of
+    /// backups.
     pub fn stopped_records(&self) -> StoppedStores {
         let mut stopped = StoppedStores::default();
         for (name, store) in self.record_stores_in_use() {
@@ -101,11 +104,13 @@ fn record_store_names() -> impl Iterator<Item = &'static str> {
     AwsApi::ALL.map(AwsApi::name).into_iter().chain([BACKUPS])
 }
 
-/// Extracts the reason from a history check that found a loss. Returns any unexpected error.
+/// Returns the reason if a history check found a loss, and `None` if the store may be used. Passes on other
+/// errors, such as an unreachable etcd.
 fn reason_to_stop(check_result: Result<(), StoreError>) -> Result<Option<String>, StoreError> {
     match check_result {
         Err(StoreError::Stopped(reason)) => Ok(Some(reason)),
-        // A corrupt commit marker matters only if this daemon opens the store, which then reports the error.
+        // Ignore a corrupt commit marker, the local file with the last acknowledged change. It matters only
+        // if this daemon opens the store, which then reports the error.
         Ok(()) | Err(StoreError::Damaged { .. }) => Ok(None),
         Err(error) => Err(error),
     }

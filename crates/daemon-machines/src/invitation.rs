@@ -1,9 +1,12 @@
-//! Creates invitations for new machines, and responds to their join requests. `joining` is the other side.
+//! Creates invitations for new machines, and responds to their join requests. The module `joining` implements
+//! the new machine's side.
 //!
-//! An invitation is valid once, for an hour. It contains a secret, which a user copies to the new machine.
-//! That machine sends a public key, with proof that it knows the secret. Any daemon of the installation
-//! responds with the root keys, encrypted for that public key. All messages pass through etcd, which learns
-//! neither the secret nor the root keys.
+//! 1. A daemon creates an invitation, which is valid once, for an hour. It contains a secret.
+//! 2. A user copies the invitation to the new machine.
+//! 3. The new machine sends a join request: a public key, with proof that it knows the secret.
+//! 4. Any running daemon responds with the root keys, encrypted for that public key.
+//!
+//! All messages pass through etcd, which learns neither the secret nor the root keys.
 
 use std::fs;
 use std::io;
@@ -23,7 +26,7 @@ use super::stores::keys;
 use super::{MachinesError, SharedStores};
 
 /// The time for which an invitation is valid, in seconds.
-const VALID_SECONDS: u64 = 3600;
+const VALIDITY_SECONDS: u64 = 3600;
 /// The time for which an invitation stays in etcd after it expires, in seconds. Until then, a machine that
 /// tries the invitation learns why it's rejected.
 const RETENTION_SECONDS: u64 = 24 * 3600;
@@ -35,7 +38,7 @@ const ID_LEN: usize = 16;
 const SECRET_LEN: usize = 32;
 
 /// The invitation that a user copies. Its text is [`TEXT_PREFIX`], followed by the URL-safe Base64 encoding
-/// of the ID, the secret, and the settings as JSON.
+/// of the ID, the secret, and the settings for etcd as JSON.
 pub(super) struct InvitationText {
     pub(super) store: StoreSettings,
     pub(super) id: [u8; ID_LEN],
@@ -103,11 +106,11 @@ impl InvitationText {
 }
 
 impl SharedStores {
-    /// Creates an invitation, and stores its sealed secret in etcd.
+    /// Creates an invitation, and stores its secret in etcd, in encrypted form.
     pub fn invite(&self) -> Result<Invited, MachinesError> {
         let id = random::bytes();
         let secret = random::blob(SECRET_LEN);
-        let expires = self.now() + VALID_SECONDS;
+        let expires = self.now() + VALIDITY_SECONDS;
 
         let invitation = v2::Invitation { secret: secret.clone(), expires };
         let sealed = self.invitation_key.seal(&id, &encode(&invitation));
@@ -117,8 +120,9 @@ impl SharedStores {
         Ok(Invited { invitation: text.to_text(), expires })
     }
 
-    /// Responds to a machine's join request. Sends the root keys if the request proves knowledge of an open,
-    /// unexpired invitation. Deletes the request, even a rejected one, unless an error is returned.
+    /// Responds to a machine's join request. Sends the root keys if the request proves that the machine knows
+    /// the secret of an open, unexpired invitation. Unless an error is returned, the request is deleted, even
+    /// if it was rejected.
     pub fn respond_to_join_request(
         &self,
         home: &Home,
@@ -127,7 +131,8 @@ impl SharedStores {
     ) -> Result<(), MachinesError> {
         let id = &request.key[self.key(keys::JOIN_REQUESTS, &[]).len()..];
 
-        // The conditions ensure that only one daemon responds, and that an invitation is used only once.
+        // Require that the request and the invitation are unchanged, so that only one daemon responds, and
+        // the invitation is used only once.
         let mut transaction = Transaction {
             when: vec![(request.key.clone(), request.mod_revision)],
             then: vec![Operation::Delete(request.key.clone())],
@@ -142,7 +147,8 @@ impl SharedStores {
         Ok(())
     }
 
-    /// Returns the operations that update the invitation and send the response, if the request merits any.
+    /// Returns the etcd operations that update the invitation and send the response. The list is empty if the
+    /// invitation isn't open or the proof is wrong.
     fn evaluate_join_request(
         &self,
         home: &Home,
@@ -151,12 +157,13 @@ impl SharedStores {
         invitation_record: &EtcdRecord,
         request: &EtcdRecord,
     ) -> Result<Vec<Operation>, MachinesError> {
+        // An empty record yields no sealed content, so `open_invitation` rejects it.
         let (state, sealed) = invitation_record.value.split_first().unwrap_or((&0, &[]));
         let invitation = self.open_invitation(id, sealed)?;
-        let acceptance: v2::Acceptance = decode(&request.value)?;
+        let join_request: v2::Acceptance = decode(&request.value)?;
 
-        let expected_proof = proof(&invitation.secret, &acceptance.public_key);
-        let has_valid_proof = mac::compare(&expected_proof, &acceptance.proof).is_ok();
+        let expected_proof = proof(&invitation.secret, &join_request.public_key);
+        let has_valid_proof = mac::compare(&expected_proof, &join_request.proof).is_ok();
         if *state != State::Open as u8 || !has_valid_proof {
             return Ok(Vec::new());
         }
@@ -166,7 +173,7 @@ impl SharedStores {
 
         let files = Blob::from(encode(&v2::JoiningFiles { files: shared_files(home, key_ring)? }));
         let response =
-            sealed_box::seal_for(&acceptance.public_key, &files).map_err(MachinesError::Sealing)?;
+            sealed_box::seal_for(&join_request.public_key, &files).map_err(MachinesError::Sealing)?;
         tracing::info!("a machine joins with an invitation");
         Ok(vec![
             self.put_invitation(id, State::Used, sealed),
@@ -193,6 +200,7 @@ impl SharedStores {
     }
 
     fn is_obsolete(&self, id: &[u8], value: &[u8]) -> bool {
+        // Skip the first byte, which is the state.
         let sealed = value.get(1..).unwrap_or_default();
         match self.open_invitation(id, sealed) {
             Ok(invitation) => self.now() >= invitation.expires + RETENTION_SECONDS,
@@ -220,8 +228,8 @@ const fn is_base64_url(character: char) -> bool {
     character.is_ascii_alphanumeric() || matches!(character, '-' | '_')
 }
 
-/// Returns the files that all machines of an installation have: the root keys, the key ring, and the CAs.
-/// `root.key` must come first, because the new machine writes the files in reverse order.
+/// Returns the files that a new machine needs: the root keys, the key ring, and the CAs. `root.key` must come
+/// first, because the new machine writes the files in reverse order, and must write that file last.
 fn shared_files(home: &Home, key_ring: &KeyRing) -> Result<Vec<v2::JoiningFile>, FileError> {
     let [key_ring_path, _] = home.key_ring();
     let mut files = vec![

@@ -1,5 +1,5 @@
-//! Joins an installation from a new machine, by exchanging an invitation for the root keys. `invitation`
-//! describes the protocol.
+//! Lets a new machine join an *installation*: a group of machines that share their clusters through etcd. The
+//! machine exchanges an invitation for the root keys. The module `invitation` describes the protocol.
 
 use std::fs;
 use std::path::{Component, Path, PathBuf};
@@ -15,12 +15,12 @@ use strongroom_store::etcd::{EtcdClient, EtcdError, EtcdRecord, EtcdRevision, Op
 use super::invitation::{InvitationError, InvitationText, State, proof};
 use super::message::{OtherVersionError, decode, encode};
 use super::settings::{self, ConnectError};
-use super::stores::{keys, unconditional};
+use super::stores::{ABSENT, keys, unconditional};
 
 /// The maximum time that the new machine waits for a response to its join request.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay between checks whether the response has arrived.
-const POLL_DELAY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The reasons why a machine can't join an installation.
 #[derive(Debug, thiserror::Error)]
@@ -37,7 +37,7 @@ pub enum JoinError {
         RESPONSE_TIMEOUT.as_secs()
     )]
     NoDaemon,
-    /// The response contains a path that leads out of the home directory.
+    /// The response contains a path that would escape from the home directory.
     #[error("the other machine has sent a file that doesn't belong in a home directory")]
     ForeignFile,
     /// A request to etcd failed.
@@ -93,7 +93,7 @@ pub fn join(
 
     write_files(home, source, &received.files)?;
     if let Err(error) = settings::save(&store, home) {
-        // Without the root key, the user can try to join again with the same directory.
+        // Remove the root key, so that the user can try to join again with the same directory.
         let _ = fs::remove_file(home.root_key());
         return Err(error.into());
     }
@@ -111,8 +111,8 @@ fn apply_overrides(settings: StoreSettings, overrides: StoreSettings) -> StoreSe
 
 /// Writes the received files into the home directory. Skips the root keys if they have an external source.
 fn write_files(home: &Home, source: &KeySource, received: &[v2::JoiningFile]) -> Result<(), JoinError> {
-    // `root.key` is first in the list. It must be written last, because its presence marks the home directory
-    // as usable.
+    // Go in reverse order, so that `root.key`, the first file in the list, is written last. Its presence
+    // marks the home directory as usable.
     for file in received.iter().rev() {
         let relative_path = Path::new(&file.path);
         if !relative_path.components().all(|component| matches!(component, Component::Normal(_))) {
@@ -130,7 +130,7 @@ fn write_files(home: &Home, source: &KeySource, received: &[v2::JoiningFile]) ->
     Ok(())
 }
 
-/// The new machine's side of the exchange for one invitation, with the etcd keys that the exchange uses.
+/// The new machine's side of the exchange for one invitation. The fields that end in `_key` are etcd keys.
 struct Handshake<'a> {
     client: &'a dyn EtcdClient,
     invitation: &'a InvitationText,
@@ -166,12 +166,15 @@ impl<'a> Handshake<'a> {
     }
 
     /// Writes the join request, unless the invitation has changed or another machine's request is pending.
-    fn send_request(&self, acceptance: &v2::Acceptance) -> Result<(), JoinError> {
+    fn send_request(&self, join_request: &v2::Acceptance) -> Result<(), JoinError> {
         let invitation_revision = self.check_invitation_is_open()?;
 
         let response = self.client.transact(&Transaction {
-            when: vec![(self.invitation_key.clone(), invitation_revision), (self.request_key.clone(), 0)],
-            then: vec![Operation::Put(self.request_key.clone(), encode(acceptance))],
+            when: vec![
+                (self.invitation_key.clone(), invitation_revision),
+                (self.request_key.clone(), ABSENT),
+            ],
+            then: vec![Operation::Put(self.request_key.clone(), encode(join_request))],
             ..Transaction::default()
         })?;
         if !response.succeeded {
@@ -189,9 +192,10 @@ impl<'a> Handshake<'a> {
                 return Ok(response);
             }
 
-            // A daemon deletes the request and writes the response in one transaction, which may have
-            // happened since the read above. Only a deleted request without a response is a rejection.
+            // A request that was deleted without a response was rejected. Read the response again to be sure,
+            // because a daemon may have deleted the request and responded since the read above.
             if self.get(&self.request_key)?.is_none() && self.get(&self.response_key)?.is_none() {
+                // Prefer the more specific error if the invitation was used or has expired.
                 self.check_invitation_is_open()?;
                 return Err(InvitationError::Rejected.into());
             }
@@ -200,7 +204,7 @@ impl<'a> Handshake<'a> {
                 self.delete(&self.request_key)?;
                 return Err(JoinError::NoDaemon);
             }
-            std::thread::sleep(POLL_DELAY);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 

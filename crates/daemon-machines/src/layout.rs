@@ -1,9 +1,10 @@
-//! The installation's layout: the slot of each cluster, and the names of each machine's local clusters.
+//! The layout of an *installation*, a group of machines that share their clusters through etcd. The layout
+//! has the PKCS#11 slot number of each cluster, and the names of each machine's local clusters.
 //!
 //! The layout is a single record in etcd. A new cluster gets its slot from that record, so all machines agree
-//! on the slot. A machine's `client.toml` can still have another order, after an upgrade or a manual edit,
-//! and no daemon reorders that file. The record therefore also has each machine's own slots, and a cluster's
-//! slot changes only if no other machine relies on the old assignment.
+//! on the slot. After an upgrade or a manual edit, a machine's `client.toml` can still list the clusters in
+//! another order, and no daemon reorders that file. The record therefore also has each machine's own slots. A
+//! cluster's slot changes only if no other machine relies on the old assignment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,8 +52,8 @@ impl Layout {
         self.slots.iter().find(|(_, cluster)| *cluster == name).map(|(slot, _)| *slot)
     }
 
-    /// Finds a conflict with `own_slot`: returns a different slot in which the installation, or one of
-    /// `machines`, has the named cluster.
+    /// Looks for a conflict with `own_slot`. Returns the other slot if the installation, or one of
+    /// `machines`, assigns a different slot to the named cluster.
     pub fn other_slot(&self, name: &str, own_slot: usize, machines: &BTreeSet<DaemonId>) -> Option<usize> {
         let machine_slots =
             machines.iter().filter_map(|id| self.machines.get(id)).flat_map(|machine| &machine.slots);
@@ -94,8 +95,8 @@ impl Layout {
         let others: Vec<_> = others.iter().filter_map(|other| self.machines.get(other)).collect();
         let is_relied_on = |slot: usize, name: &str| others.iter().any(|other| other.has_in_slot(slot, name));
 
-        // Removing a table from `client.toml` frees its slot. A file without any table counts as lost, and
-        // frees nothing.
+        // Free the slots that the machine has removed from its `client.toml`. If the machine has no slots at
+        // all, assume that the file was lost, and free nothing.
         if !own.slots.is_empty() {
             self.slots.retain(|&slot, name| {
                 let was_removed = previous.has_in_slot(slot, name) && !own.has_in_slot(slot, name);
@@ -104,18 +105,19 @@ impl Layout {
         }
 
         for (&own_slot, own_name) in &own.slots {
-            // The new assignment displaces the slot's current cluster, and the cluster's current slot.
-            let displaced: Vec<usize> = self
+            // Find the assignments that conflict with the new one: those with the same slot or the same
+            // cluster.
+            let conflicting_slots: Vec<usize> = self
                 .slots
                 .iter()
                 .filter(|(slot, name)| **slot == own_slot || *name == own_name)
                 .map(|(slot, _)| *slot)
                 .collect();
-            if displaced.iter().any(|slot| is_relied_on(*slot, &self.slots[slot])) {
+            if conflicting_slots.iter().any(|slot| is_relied_on(*slot, &self.slots[slot])) {
                 continue;
             }
 
-            for slot in &displaced {
+            for slot in &conflicting_slots {
                 self.slots.remove(slot);
             }
             self.slots.insert(own_slot, own_name.clone());
@@ -136,8 +138,8 @@ impl SharedStores {
     }
 
     /// Applies `change` to the layout in etcd, and returns the new layout. Calls `change` again if another
-    /// machine has changed the layout in between. Sends no request if `change` leaves the cached layout as it
-    /// is.
+    /// machine has changed the layout in the meantime. Sends no request if `change` has no effect on the
+    /// cached layout.
     ///
     /// # Errors
     ///
@@ -173,14 +175,14 @@ impl SharedStores {
     /// machines then refill from their own files.
     pub(super) fn cache_layout(&self, response: &TxnResponse) -> CachedLayout {
         let key = self.key(keys::LAYOUT, &[]);
-        let layout = response.record(&key).and_then(|record| self.open_layout(record)).unwrap_or_default();
+        let layout = response.record(&key).and_then(|record| self.decrypt_layout(record)).unwrap_or_default();
 
         let cached = CachedLayout { layout, revision: response.mod_revision(&key) };
         *self.cached_layout.lock() = cached.clone();
         cached
     }
 
-    fn open_layout(&self, record: &EtcdRecord) -> Option<Layout> {
+    fn decrypt_layout(&self, record: &EtcdRecord) -> Option<Layout> {
         let plaintext = self.records_key.open(keys::LAYOUT.as_bytes(), &record.value).ok()?;
         decode::<v2::Layout>(&plaintext).ok().map(Layout::from)
     }

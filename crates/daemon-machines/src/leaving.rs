@@ -1,5 +1,5 @@
-//! Ends an installation's use of etcd. After the last cluster has moved into the home directory, the daemon's
-//! next start also moves the records of the AWS APIs there, and deletes the installation from etcd.
+//! Stops using etcd. After the last cluster has moved into the home directory, the daemon's next start also
+//! moves the records of the AWS APIs there, and deletes all of the daemon's data from etcd.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_home::files::FileError;
 use strongroom_daemon_home::{AwsApi, Home, HomeError};
-use strongroom_store::etcd::Operation;
 use strongroom_store::{SledStore, StoreError};
 
 use super::records::{copy_missing, remove_commit_markers};
@@ -19,15 +18,15 @@ pub fn leave_at_next_start(home: &Home) -> Result<(), FileError> {
     fs::write(&marker, "").map_err(|error| FileError::Change { path: marker, error })
 }
 
-/// Leaves etcd if [`leave_at_next_start`] was called. If a cluster was created in etcd after that call, only
-/// removes the marker.
-pub fn leave(home: &Home, root: &SealingKey) -> Result<(), SetupError> {
+/// Leaves etcd if [`leave_at_next_start`] was called, and otherwise does nothing. If a cluster was created in
+/// etcd after that call, cancels the request instead.
+pub fn leave_if_requested(home: &Home, root_key: &SealingKey) -> Result<(), SetupError> {
     let marker = leaving_marker(home);
     if !marker.exists() {
         return Ok(());
     }
 
-    if let Some(stores) = SharedStores::open(home, root)?
+    if let Some(stores) = SharedStores::open(home, root_key)?
         && stores.poll()?.clusters.is_empty()
     {
         move_to_home(home, &stores)?;
@@ -48,8 +47,8 @@ fn move_to_home(home: &Home, stores: &SharedStores) -> Result<(), SetupError> {
     let settings = home.store_settings();
     fs::remove_file(&settings).map_err(|error| HomeError::io("remove", &settings, error))?;
 
-    // The keys that remain in etcd are no longer needed, so a failure to delete them is only logged.
-    if let Err(error) = stores.execute(vec![Operation::DeleteAll(stores.key("", &[]))]) {
+    // Only log a failure, because the home directory no longer depends on the data in etcd.
+    if let Err(error) = stores.delete_all_data() {
         tracing::warn!("the rest of this installation can't be deleted from etcd: {error}");
     }
 
@@ -57,7 +56,7 @@ fn move_to_home(home: &Home, stores: &SharedStores) -> Result<(), SetupError> {
     Ok(())
 }
 
-/// Copies an API's records from etcd to a local store. An API without records gets no local store.
+/// Copies an API's records from etcd to a local store. Doesn't create that store if the API has no records.
 fn copy_api_records(home: &Home, stores: &SharedStores, api: AwsApi) -> Result<(), StoreError> {
     let shared = stores.records(api.name())?;
     if shared.load()?.records.is_empty() {

@@ -1,5 +1,9 @@
-//! Changes to a home directory's use of etcd that the `strongroom` command makes while no daemon runs, and
-//! the marker files through which the command passes those changes to the daemon's next start.
+//! Changes how a home directory uses etcd, while no daemon runs. The `strongroom` command calls these
+//! functions.
+//!
+//! For each cluster in etcd, a local *commit marker* identifies the last change that this machine has
+//! acknowledged. A daemon rejects a cluster whose state in etcd is older than that. To override this check,
+//! the command leaves *accepted markers* for the daemon's next start.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,9 +27,9 @@ pub fn use_etcd(home: &Home, source: &KeySource, settings: &StoreSettings) -> Re
     Ok(())
 }
 
-/// Makes the daemon's next start accept etcd's state of `clusters`, of the APIs' records and of the list of
-/// backups, even if that state is older than what this machine has acknowledged. No daemon may be running in
-/// the home directory.
+/// Makes the daemon's next start accept etcd's current state, even if it's older than what this machine has
+/// acknowledged. This applies to `clusters`, to the APIs' records, and to the list of backups. No daemon may
+/// be running in the home directory.
 ///
 /// # Errors
 ///
@@ -41,8 +45,8 @@ pub fn accept_older(home: &Home, clusters: &[String]) -> Result<(), SetupError> 
         }
         create_marker(&accepted_marker(home, cluster))?;
 
-        // Remove only a corrupt commit marker. The next start needs an intact marker to distinguish a lost
-        // cluster from a deleted cluster.
+        // Remove the commit marker only if it's corrupt. The next start uses an intact marker to distinguish
+        // a lost cluster from a deleted cluster.
         if matches!(AcknowledgedFile::new(&commit_marker).read(), Err(StoreError::Damaged { .. })) {
             fs::remove_file(&commit_marker)
                 .map_err(|error| HomeError::io("remove", &commit_marker, error))?;
@@ -74,7 +78,8 @@ pub fn acknowledged_clusters(home: &Home) -> Vec<String> {
     clusters_with_marker(home, ".witness")
 }
 
-/// Returns the sorted names of the clusters that have a file `etcd/NAME` followed by `suffix`.
+/// Returns the sorted names of the clusters that have a marker file. In the home directory, such a file is
+/// `etcd/NAME` followed by `suffix`.
 fn clusters_with_marker(home: &Home, suffix: &str) -> Vec<String> {
     let Ok(entries) = fs::read_dir(home.shared()) else { return Vec::new() };
 

@@ -17,7 +17,8 @@ use super::{SetupError, SharedStores};
 
 /// The name of the store with the list of backups.
 pub const BACKUPS: &str = "backups";
-/// The extension of this machine's commit markers for these stores.
+/// The extension of the commit markers for these stores. A commit marker is a local file that identifies the
+/// last change that this machine has acknowledged.
 const COMMIT_MARKER_EXTENSION: &str = "records";
 
 /// A store in etcd whose records fail their integrity checks.
@@ -44,14 +45,14 @@ impl DamagedRecords {
     /// records were read.
     pub fn replace(self, content: Snapshot) -> Result<(), StoreError> {
         let result = self.store.discard(&self.raw).and_then(|()| self.sealed.refill(content));
+        // Deregister from the store even after an error, so that other daemons don't wait for this one.
         self.store.leave();
         result
     }
 }
 
 impl SharedStores {
-    /// Opens a store, which encrypts its records. `name` is [`BACKUPS`] or the [name of an
-    /// API](AwsApi::name).
+    /// Opens a store that encrypts its records. `name` is [`BACKUPS`] or an [API's name](AwsApi::name).
     pub fn records(&self, name: &'static str) -> Result<Arc<dyn Store>, StoreError> {
         Ok(Arc::new(SealedStore::new(self.open_raw_store(name)?, name, &self.records_key)))
     }
@@ -82,13 +83,13 @@ impl SharedStores {
             tracing::info!("moved {count} records from {} to etcd", local_path.display());
         }
 
-        // This also runs without a local store, to finish a removal that a crash has interrupted.
+        // Do this even if the local store is gone, to finish a removal that a crash has interrupted.
         remove_local_store(&local_path)
             .map_err(|error| SetupError::Home(HomeError::io("remove", &local_path, error)))?;
         Ok(shared)
     }
 
-    /// Returns the name and the store of each API, and of the list of backups, that this daemon has open.
+    /// Returns the stores that this daemon has open, each with its name.
     pub(super) fn record_stores_in_use(&self) -> Vec<(&'static str, Arc<EtcdStore>)> {
         let opened = self.opened_records.lock();
         opened.iter().filter_map(|(name, store)| Some((*name, store.upgrade()?))).collect()
@@ -114,13 +115,13 @@ impl SharedStores {
     }
 }
 
-/// Copies the records of `source` that `target` doesn't have, and returns their number. Calling this again
-/// resumes an interrupted copy.
+/// Copies the records in `source` that `target` doesn't have, and returns how many it copied. Calling this
+/// again resumes an interrupted copy.
 pub(super) fn copy_missing(source: &dyn Store, target: &dyn Store) -> Result<usize, StoreError> {
     let records = source.load()?.records;
     let existing = target.load()?;
 
-    // All records have random IDs, so two records with the same key are the same record.
+    // Compare only the keys. They contain random IDs, so two records with the same key are the same record.
     let writes = records
         .into_iter()
         .filter(|(key, _)| {
@@ -143,7 +144,8 @@ fn remove_local_store(path: &Path) -> io::Result<()> {
     // Rename the store first. If a crash left it in place without its commit marker, it couldn't be opened.
     let moved = path.with_extension("moved");
     ignore_not_found(strongroom_os::files::rename(path, &moved))?;
-    ignore_not_found(fs::remove_file(path.with_extension("witness")))?;
+    let commit_marker = path.with_extension("witness");
+    ignore_not_found(fs::remove_file(commit_marker))?;
     ignore_not_found(fs::remove_dir_all(&moved))
 }
 

@@ -1,13 +1,13 @@
 //! Publishes which root keys are current, so that all machines learn of a rotation.
 //!
-//! etcd stores the content of `keyring.json`: the IDs of the current keys, and the previous keys sealed under
-//! them. The current keys never pass through etcd. They could only be encrypted under the previous keys,
-//! which protect nothing if the rotation was prompted by a leak.
+//! etcd stores the *key ring*, which is the content of `keyring.json`: the IDs of the current keys, and the
+//! previous keys encrypted under them. A rotation doesn't send the new keys through etcd. They could only be
+//! encrypted under the previous keys, which protect nothing if the rotation was prompted by a leak.
 
 use strongroom_daemon_home::{Home, KeyComparison, KeyRing};
 use strongroom_store::etcd::{EtcdRecord, Operation, Transaction};
 
-use super::stores::{keys, unconditional};
+use super::stores::{ABSENT, keys, unconditional};
 use super::{MachinesError, SharedStores, settings};
 
 /// Reads the published key ring from the etcd that a home directory uses. This needs no root key. Returns
@@ -22,8 +22,8 @@ pub fn published_keys(home: &Home) -> Option<Vec<u8>> {
 }
 
 impl SharedStores {
-    /// Returns whether another machine has rotated the root keys away from `ring`, according to etcd's most
-    /// recent response.
+    /// Returns whether the keys in `ring` are outdated, because another machine has rotated them. Uses etcd's
+    /// most recent response, without a new request.
     pub fn are_outdated(&self, ring: &KeyRing) -> bool {
         let published = self.cached_key_ring.lock();
         published
@@ -39,7 +39,7 @@ impl SharedStores {
     }
 
     /// Publishes `ring` if it's newer than the ring in etcd. With `force`, also replaces a ring whose keys
-    /// this machine doesn't know. Returns whether `ring` has the installation's current keys afterward.
+    /// this machine doesn't know. Returns false if etcd ends up with a ring that makes `ring` outdated.
     pub fn publish_keys(&self, ring: &KeyRing, force: bool) -> Result<bool, MachinesError> {
         let published = self.read_keys()?;
         if let Some(record) = &published {
@@ -50,10 +50,10 @@ impl SharedStores {
             }
         }
 
-        // If two machines rotate at the same time, the condition lets only one of them succeed.
+        // Require that the record is unchanged, so that only one of two simultaneous rotations succeeds.
         let key = self.key(keys::KEY_RING, &[]);
         self.transact(Transaction {
-            when: vec![(key.clone(), published.map_or(0, |record| record.mod_revision))],
+            when: vec![(key.clone(), published.map_or(ABSENT, |record| record.mod_revision))],
             then: vec![Operation::Put(key, ring.to_file())],
             ..Transaction::default()
         })?;

@@ -1,5 +1,5 @@
-//! Reads and writes `store.json`, which has a home directory's settings for etcd, and connects with those
-//! settings.
+//! Reads and writes `store.json`, the file with a home directory's settings for etcd. Also connects to etcd
+//! with those settings.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -106,7 +106,7 @@ pub(super) fn connect(settings: &StoreSettings) -> Result<Arc<dyn EtcdClient>, C
     Ok(Arc::new(connection))
 }
 
-/// Returns the installation's key prefix, which is part of etcd's address.
+/// Returns the prefix of all etcd keys that this daemon uses. The configured address includes that prefix.
 #[cfg(feature = "etcd")]
 pub(super) fn key_prefix(settings: &StoreSettings) -> Result<String, ConnectError> {
     Ok(parse_address(settings)?.prefix)
@@ -138,7 +138,8 @@ pub(super) fn first_member(_: &StoreSettings) -> Option<String> {
     None
 }
 
-/// Returns the error for a build without the feature `etcd`, which is only available on Linux.
+/// Returns the error for a build without the feature `etcd`. That feature is available only on Linux, so
+/// recompiling helps only there.
 #[cfg(not(feature = "etcd"))]
 fn unsupported_error() -> ConnectError {
     if strongroom_os::IS_LINUX { ConnectError::NotCompiled } else { ConnectError::NeedsLinux }

@@ -1,4 +1,7 @@
-//! A daemon's connection to the etcd of its installation, and the [`keys`] that the installation uses there.
+//! A daemon's connection to etcd, and the layout of the etcd [`keys`].
+//!
+//! An *installation* is a group of machines that share their clusters under one key prefix. It has one
+//! *store* for each cluster, one for each AWS API, and one for the list of backups.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
@@ -14,51 +17,56 @@ use strongroom_os::files::PRIVATE_DIRECTORY;
 use strongroom_os::process::host_name;
 use strongroom_store::StoreError;
 use strongroom_store::etcd::{
-    AcknowledgedFile, DaemonId, EtcdClient, EtcdParts, EtcdRecord, EtcdStore, KeyCipher, Operation,
-    Transaction, TxnResponse,
+    AcknowledgedFile, DaemonId, EtcdClient, EtcdParts, EtcdRecord, EtcdRevision, EtcdStore, KeyCipher,
+    Operation, Transaction, TxnResponse,
 };
 
-use super::clusters::Creation;
+use super::clusters::OpenedCluster;
 use super::layout::CachedLayout;
 use super::{MachinesError, SetupError, settings};
 
+/// The revision with which a transaction's condition requires that a key doesn't exist.
+pub(super) const ABSENT: EtcdRevision = 0;
+const INSTALLATION_ID_LEN: usize = 16;
+
 /// The kinds of keys in etcd, which are part of the stored format.
 ///
-/// Each key consists of `/`, the installation's prefix, `/`, one of these kinds, and a suffix. The names of
-/// clusters are encrypted in keys. A cluster's *tag* is the start of its encrypted name.
+/// Each key consists of `/`, the installation's prefix, `/`, one of these kinds, and a suffix. Cluster names
+/// in keys are encrypted. A cluster's *tag* is the start of its encrypted name. A store's *checkpoints* are
+/// the keys with which daemons verify that etcd hasn't lost acknowledged changes.
 pub(crate) mod keys {
     /// Identifies the installation. No suffix.
     pub(crate) const INSTALLATION_ID: &str = "g";
-    /// The published key ring. No suffix.
+    /// The key ring, which identifies the current root keys. No suffix.
     pub(crate) const KEY_RING: &str = "e";
     /// The slots and the local clusters of all machines. No suffix.
     pub(crate) const LAYOUT: &str = "s";
 
-    /// With a cluster's name: the cluster exists, or is being created. The record's revision distinguishes
-    /// successive clusters with the same name.
+    /// Marks a cluster that exists or is being created. The record's revision distinguishes successive
+    /// clusters with the same name. Suffix: the cluster's name.
     pub(crate) const CLUSTER_NAMES: &str = "n/";
-    /// With a cluster's name: the cluster was deleted, or a user has accepted its loss.
+    /// Marks a cluster that was deleted, or whose loss a user has accepted. Suffix: the cluster's name.
     pub(crate) const CLUSTER_DELETIONS: &str = "d/";
-    /// With a cluster's tag and `/`: the prefix of that cluster's store.
+    /// A cluster's store. The suffix starts with the cluster's tag and `/`.
     pub(crate) const CLUSTER_STORES: &str = "c/";
-    /// With a cluster's tag and `/`: the prefix of the checkpoints of that cluster's store.
+    /// The checkpoints of a cluster's store. The suffix starts with the cluster's tag and `/`.
     pub(crate) const CLUSTER_CHECKPOINTS: &str = "a/c/";
 
-    /// With a store's name and `/`: the prefix of an AWS API's records, or of the list of backups.
+    /// An AWS API's records, or the list of backups. The suffix starts with the store's name and `/`.
     pub(crate) const RECORD_STORES: &str = "r/";
-    /// With a store's name and `/`: the prefix of the checkpoints of a store in [`RECORD_STORES`].
+    /// The checkpoints of a store in [`RECORD_STORES`]. The suffix starts with the store's name and `/`.
     pub(crate) const RECORD_CHECKPOINTS: &str = "a/r/";
 
-    /// With an invitation's ID: the invitation's state and its sealed secret.
+    /// An invitation's state and its encrypted secret. Suffix: the invitation's ID.
     pub(crate) const INVITATIONS: &str = "i/";
-    /// With an invitation's ID: a new machine's request to join.
+    /// A new machine's request to join. Suffix: the invitation's ID.
     pub(crate) const JOIN_REQUESTS: &str = "j/";
-    /// With an invitation's ID: the root keys and other files, encrypted for the new machine.
+    /// The root keys and other files, encrypted for the new machine. Suffix: the invitation's ID.
     pub(crate) const JOIN_RESPONSES: &str = "k/";
 
-    /// With a daemon's ID: that daemon's request for a part of a backup archive.
+    /// A daemon's request for a part of a backup archive. Suffix: that daemon's ID.
     pub(crate) const ARCHIVE_REQUESTS: &str = "w/";
-    /// With a daemon's ID: the part of a backup archive that the daemon has requested.
+    /// The requested part of a backup archive. Suffix: the requesting daemon's ID.
     pub(crate) const ARCHIVE_PARTS: &str = "p/";
 
     /// Builds a key from the installation's prefix, a kind, and a suffix.
@@ -72,16 +80,17 @@ pub struct SharedStores {
     pub(super) home: Home,
     settings: StoreSettings,
     client: Arc<dyn EtcdClient>,
-    /// The installation's prefix of all keys in etcd.
+    /// The prefix of all of the installation's etcd keys.
     prefix: String,
     pub(super) daemon: DaemonId,
-    /// Encrypts the names of clusters, and the keys of records.
+    /// Encrypts the cluster names and the record keys that become part of etcd keys.
     pub(super) cipher: Arc<RecordKeyCipher>,
     /// Seals the secrets of invitations.
     pub(super) invitation_key: SealingKey,
     /// Seals the layout, the APIs' records, and the list of backups.
     pub(super) records_key: SealingKey,
-    /// Held while this machine fetches an archive, because each daemon has only one key for its requests.
+    /// Held while this machine fetches an archive, because each daemon has only one etcd key for its
+    /// requests.
     pub(super) transfer_lock: Mutex<()>,
     /// The published key ring in etcd's most recent response.
     pub(super) cached_key_ring: Mutex<Option<EtcdRecord>>,
@@ -89,12 +98,12 @@ pub struct SharedStores {
     /// The names of the clusters in etcd's most recent response.
     pub(super) cluster_names: Mutex<Vec<String>>,
     /// The clusters that this daemon has opened, by name.
-    pub(super) opened_clusters: Mutex<HashMap<String, Creation>>,
+    pub(super) opened_clusters: Mutex<HashMap<String, OpenedCluster>>,
     /// The most recently opened store of each API and of the list of backups, by name.
     pub(super) opened_records: Mutex<BTreeMap<&'static str, Weak<EtcdStore>>>,
 }
 
-/// The clusters in etcd, and the pending requests of machines, at one moment.
+/// The result of [`SharedStores::poll`]: the clusters in etcd, and the machines' pending requests.
 pub struct Messages {
     /// The sorted names of all clusters in etcd.
     pub clusters: Vec<String>,
@@ -109,30 +118,35 @@ pub struct Messages {
 impl SharedStores {
     /// Connects to etcd with a home directory's settings. Returns `None` if the home directory doesn't use
     /// etcd.
-    pub fn open(home: &Home, root: &SealingKey) -> Result<Option<Self>, SetupError> {
+    pub fn open(home: &Home, root_key: &SealingKey) -> Result<Option<Self>, SetupError> {
         let Some((settings, daemon)) = settings::load(home)? else { return Ok(None) };
-        Ok(Some(Self::connect(home, root, settings, daemon)?))
+        Ok(Some(Self::connect(home, root_key, settings, daemon)?))
     }
 
     /// Connects to etcd with new settings, and saves them in the home directory. Fails if the home directory
     /// already has different settings.
-    pub fn set_up(home: &Home, root: &SealingKey, settings: &StoreSettings) -> Result<Self, MachinesError> {
+    pub fn set_up(
+        home: &Home,
+        root_key: &SealingKey,
+        settings: &StoreSettings,
+    ) -> Result<Self, MachinesError> {
         if let Some((existing, _)) = settings::load(home)?
             && existing != *settings
         {
             return Err(MachinesError::OtherEtcd { home: home.path().to_owned(), etcd: existing.etcd });
         }
 
-        // The settings are saved only if they work. Saving assigns the daemon's ID, so connect with a
-        // placeholder.
-        let mut stores = Self::connect(home, root, settings.clone(), DaemonId([0; 16]))?;
+        // Connect before saving, so that settings that don't work aren't saved. The daemon's ID is assigned
+        // by saving, so a placeholder is used until then.
+        let placeholder_id = DaemonId([0; 16]);
+        let mut stores = Self::connect(home, root_key, settings.clone(), placeholder_id)?;
         stores.daemon = settings::save(settings, home)?;
         Ok(stores)
     }
 
     fn connect(
         home: &Home,
-        root: &SealingKey,
+        root_key: &SealingKey,
         settings: StoreSettings,
         daemon: DaemonId,
     ) -> Result<Self, MachinesError> {
@@ -144,9 +158,9 @@ impl SharedStores {
             client,
             prefix,
             daemon,
-            cipher: Arc::new(RecordKeyCipher::new(root)),
-            invitation_key: root.derive("invitations"),
-            records_key: root.derive("records in etcd"),
+            cipher: Arc::new(RecordKeyCipher::new(root_key)),
+            invitation_key: root_key.derive("invitations"),
+            records_key: root_key.derive("records in etcd"),
             transfer_lock: Mutex::default(),
             cached_key_ring: Mutex::default(),
             cached_layout: Mutex::default(),
@@ -155,17 +169,18 @@ impl SharedStores {
             opened_records: Mutex::default(),
         };
 
-        stores.claim_prefix(root)?;
+        stores.claim_prefix(root_key)?;
         make_directory(&home.shared(), PRIVATE_DIRECTORY)?;
         Ok(stores)
     }
 
     /// Marks the key prefix as this installation's, or fails if it belongs to another installation.
-    fn claim_prefix(&self, root: &SealingKey) -> Result<(), MachinesError> {
-        let installation_id = root.derive("installation in etcd").to_bytes()[..16].to_vec();
+    fn claim_prefix(&self, root_key: &SealingKey) -> Result<(), MachinesError> {
+        let installation_id =
+            root_key.derive("installation in etcd").to_bytes()[..INSTALLATION_ID_LEN].to_vec();
         let key = self.key(keys::INSTALLATION_ID, &[]);
         let response = self.transact(Transaction {
-            when: vec![(key.clone(), 0)],
+            when: vec![(key.clone(), ABSENT)],
             then: vec![Operation::Put(key.clone(), installation_id.clone())],
             otherwise: vec![Operation::Get(key)],
             ..Transaction::default()
@@ -227,7 +242,8 @@ impl SharedStores {
         })
     }
 
-    /// Returns the cluster name in the key of a name record, or `None` for any other key.
+    /// Returns the cluster name in an etcd key of the kind [`keys::CLUSTER_NAMES`], or `None` for any other
+    /// key.
     fn decrypt_name(&self, key: &[u8], names_prefix: &[u8]) -> Option<String> {
         let name = self.cipher.decrypt(key.strip_prefix(names_prefix)?)?;
         String::from_utf8(name).ok()
@@ -266,6 +282,13 @@ impl SharedStores {
         self.transact(unconditional(operations))
     }
 
+    /// Deletes every etcd key under the installation's prefix.
+    pub(super) fn delete_all_data(&self) -> Result<(), StoreError> {
+        let installation_prefix = self.key("", &[]);
+        self.execute(vec![Operation::DeleteAll(installation_prefix)])?;
+        Ok(())
+    }
+
     /// Reads a single record.
     pub(super) fn get(&self, key: Vec<u8>) -> Result<Option<EtcdRecord>, StoreError> {
         Ok(self.execute(vec![Operation::Get(key)])?.records.pop())
@@ -287,7 +310,7 @@ impl SharedStores {
 }
 
 /// Returns the local IP address through which this machine reaches etcd, and at which other machines can
-/// therefore reach its nodes. Returns `None` if that is a loopback address.
+/// therefore reach its nodes. Returns `None` if that is a loopback address, or if etcd has no IPv4 route.
 pub fn own_address(settings: &StoreSettings) -> Option<Ipv4Addr> {
     // Connecting a UDP socket sends no packet. It only makes the system choose a route and a local address.
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use crate::process::run_with;
 
-const BINARY: &str = "strongroom";
+const BINARY_NAME: &str = "strongroom";
 /// The time limit for building the binaries. It allows for a clean build on a small machine.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(3600);
-/// The prefixes of the variables with which Cargo describes a package to its running tests.
+/// The prefixes of the environment variables that describe a package, which Cargo sets when it runs tests.
 const PACKAGE_VARIABLE_PREFIXES: [&str; 3] = ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR"];
 
 /// Returns the directory with `strongroom` and `libstrongroom_pkcs11.so`. That is the first of:
@@ -28,29 +28,30 @@ const PACKAGE_VARIABLE_PREFIXES: [&str; 3] = ["CARGO_PKG_", "CARGO_MANIFEST_", "
 /// Panics if none of these directories contains `strongroom`.
 #[track_caller]
 pub fn bin_dir() -> PathBuf {
-    static BUILT: OnceLock<Option<PathBuf>> = OnceLock::new();
+    static BUILT_DIR: OnceLock<Option<PathBuf>> = OnceLock::new();
 
     if let Some(configured) = env::var_os("STRONGROOM_BIN_DIR").map(PathBuf::from) {
         assert!(
-            configured.join(BINARY).is_file(),
-            "STRONGROOM_BIN_DIR is {}, and there is no {BINARY} in it",
+            configured.join(BINARY_NAME).is_file(),
+            "STRONGROOM_BIN_DIR is {}, and there is no {BINARY_NAME} in it",
             configured.display()
         );
         return configured;
     }
 
-    if let Some(built) = BUILT.get_or_init(build_in_own_workspace) {
+    if let Some(built) = BUILT_DIR.get_or_init(build_in_own_workspace) {
         return built.clone();
     }
 
-    // Tests and their helper programs run from `target/PROFILE`, or from one of its subdirectories.
+    // Search the executable's parent directories before `PATH`, because tests and their helper programs run
+    // from `target/PROFILE` or one of its subdirectories.
     let executable = current_exe();
     let search_path = env::var_os("PATH").unwrap_or_default();
     let mut candidates =
         parent_dirs(&executable).map(Path::to_path_buf).chain(env::split_paths(&search_path));
-    candidates.find(|dir| dir.join(BINARY).is_file()).unwrap_or_else(|| {
+    candidates.find(|dir| dir.join(BINARY_NAME).is_file()).unwrap_or_else(|| {
         panic!(
-            "there is no `{BINARY}` near {} or in PATH; install Strongroom, or in its checkout run `cargo build \
+            "there is no `{BINARY_NAME}` near {} or in PATH; install Strongroom, or in its checkout run `cargo build \
              --workspace` with the profile of this program",
             executable.parent().unwrap_or(Path::new("/")).display()
         )
@@ -64,7 +65,7 @@ pub fn bin_dir() -> PathBuf {
 /// Panics if the binary can't be found.
 #[track_caller]
 pub fn strongroom() -> PathBuf {
-    bin_dir().join(BINARY)
+    bin_dir().join(BINARY_NAME)
 }
 
 /// Returns the Python interpreter of the environment that `cargo xtask tools` creates in the target
@@ -101,11 +102,13 @@ pub fn node_modules() -> PathBuf {
 
 /// Builds the binaries and returns their directory, if Cargo is running a test of Strongroom's own workspace.
 ///
-/// `cargo test` doesn't build a `cdylib`, and builds the `strongroom` command only for that package's tests.
-/// Cargo's lock on the target directory serializes the builds of concurrent test processes.
+/// The build is necessary because `cargo test` doesn't build a `cdylib`, and builds the `strongroom` command
+/// only for that package's tests. Cargo's lock on the target directory serializes the builds of concurrent
+/// tests.
 fn build_in_own_workspace() -> Option<PathBuf> {
+    // This crate is in `WORKSPACE/crates/testkit`.
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2)?;
-    let is_own_test = env::var("CARGO_PKG_NAME").ok()?.starts_with(BINARY)
+    let is_own_test = env::var("CARGO_PKG_NAME").ok()?.starts_with(BINARY_NAME)
         && Path::new(&env::var_os("CARGO_MANIFEST_DIR")?).starts_with(workspace);
     if !is_own_test {
         return None;
@@ -126,8 +129,8 @@ fn build_in_own_workspace() -> Option<PathBuf> {
         profile => build.args(["--profile", profile]),
     };
 
-    // With these variables set, Cargo would rerun the build scripts that read them, and then recompile all
-    // crates that depend on those scripts.
+    // Remove the test package's variables. Otherwise Cargo would rerun the build scripts that read them, and
+    // then recompile all crates that depend on those scripts.
     for (name, _) in env::vars_os() {
         if PACKAGE_VARIABLE_PREFIXES.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
             build.env_remove(name);
@@ -138,8 +141,8 @@ fn build_in_own_workspace() -> Option<PathBuf> {
     Some(profile_dir.to_owned())
 }
 
-/// Returns the directory `target/PROFILE` that contains `executable`. Tests and examples lie at different
-/// depths below that directory, so it's recognized by the lock file that Cargo keeps there.
+/// Returns the directory `target/PROFILE` that contains `executable`. Tests and examples are at different
+/// depths below that directory, so this looks for the lock file that Cargo keeps there.
 fn profile_dir(executable: &Path) -> Option<&Path> {
     parent_dirs(executable).find(|dir| dir.join(".cargo-lock").is_file())
 }

@@ -23,8 +23,8 @@ use guard::Guard;
 /// Unix socket is limited to 107 bytes.
 const HOME_NAME: &str = "h";
 
-/// The environment variables that are removed for a test. They could make the daemon or a client use another
-/// home directory, user or log.
+/// The environment variables that are removed for a test. If a test inherited them, the daemon or a client
+/// could use another home directory, user or log.
 pub(crate) const CLEARED_VARIABLES: [&str; 10] = [
     "STRONGROOM_HOME",
     "STRONGROOM_CONFIG",
@@ -41,18 +41,20 @@ pub(crate) const CLEARED_VARIABLES: [&str; 10] = [
 /// A cluster with its own daemon and home directory. Dropping it stops the daemon and deletes the directory.
 #[derive(Debug)]
 pub struct Cluster {
-    /// Declared before `directory`, so that the guard is dropped first.
+    /// Cleans up if the test process dies. Declared before `directory`, so that the guard is dropped first.
     _guard: Guard,
     directory: TempDir,
     pub(crate) builder: Builder,
+    /// The output of the most recent `strongroom up`.
     pub(crate) up: UpOutput,
     officer_password: Option<String>,
     /// The path of the clients' configuration, if they connect over TLS.
     tls_config: Option<PathBuf>,
-    /// The state of the current run, if the cluster belongs to an exploring test.
+    /// The state of the current run, if the cluster belongs to a test that uses [`explore`](crate::explore).
     pub(crate) trial: Mutex<Trial>,
-    /// Whether the test itself has loaded the current fault plan. Only such a plan is checked for unfired
-    /// faults, because an exploration reports on the plans that it loads.
+    /// Whether the test itself has loaded the current fault plan, as opposed to [`explore`](crate::explore).
+    /// Only the test's own plan is checked for faults that never fired, because `explore` reports those
+    /// itself.
     pub(crate) has_own_plan: AtomicBool,
 }
 
@@ -135,21 +137,24 @@ impl Cluster {
         self.up.nodes.iter().filter_map(|node| node.address.as_deref()).collect()
     }
 
-    /// Returns the path of the certificate of the CA that signed the cluster's certificate.
+    /// Returns the path of the CA certificate with which clients verify the cluster's certificate.
     pub fn ca(&self) -> PathBuf {
         self.home().join("authorities/customerCA.crt")
     }
 
-    /// Runs `strongroom configure` to write a configuration for TLS to `file`. Passes the first node's
-    /// address, the CA's certificate, and the arguments in `more`.
+    /// Runs `strongroom configure` to write a client configuration for TLS to `file`. Passes the first node's
+    /// address, the CA's certificate, and `extra_arguments`.
     ///
     /// # Panics
     ///
     /// Panics if the cluster has no TLS address, or if the command times out.
     #[track_caller]
-    pub fn configure(&self, file: &Path, more: &[&str]) -> Finished {
+    pub fn configure(&self, file: &Path, extra_arguments: &[&str]) -> Finished {
         let mut command = self.command(strongroom());
-        command.args(["configure", "-a", self.addresses()[0], "--hsm-ca-cert"]).arg(self.ca()).args(more);
+        command
+            .args(["configure", "-a", self.addresses()[0], "--hsm-ca-cert"])
+            .arg(self.ca())
+            .args(extra_arguments);
         run_any(command.arg("--config").arg(file))
     }
 

@@ -1,4 +1,7 @@
-//! Runs a test once for each way in which its PKCS#11 calls can fail.
+//! Runs a test once for each way in which its PKCS#11 calls can fail. Such a test is an *exploring test*.
+//!
+//! The first run, the *baseline*, records the test's calls. Each further run injects one [`Failure`], by
+//! loading a fault plan. The plan's fault *fires* if the run reaches the call that should fail.
 
 mod recording;
 mod this_process;
@@ -51,8 +54,9 @@ impl fmt::Display for Failure {
 /// });
 /// ```
 ///
-/// Each run gets a new cluster, and starts with an uninitialized module. Calling [`Cluster::clear_plan`] ends
-/// the recording or the fault. [`Exploration`] has further options.
+/// Each run gets a new cluster, and starts with an uninitialized module. Calling [`Cluster::clear_plan`]
+/// stops recording calls in the first run, and stops injecting the failure in later runs. [`Exploration`] has
+/// further options.
 ///
 /// This function sets the environment of this process, like [`Cluster::configure_this_process`], so no other
 /// thread may access the environment. A test binary with exploring tests must therefore contain no other
@@ -70,7 +74,7 @@ pub fn explore(test: impl FnMut(&Cluster, Option<&Failure>)) {
     Exploration::new().run(test);
 }
 
-/// A builder for an exploration with other options than those of [`explore`].
+/// A builder for running [`explore`] with custom options.
 #[derive(Clone, Debug, Default)]
 #[must_use = "`run` starts it"]
 pub struct Exploration {
@@ -86,7 +90,7 @@ impl Exploration {
         Self::default()
     }
 
-    /// Sets the settings of the cluster that is started for each run.
+    /// Configures the cluster that is started for each run.
     pub fn cluster(mut self, cluster: Builder) -> Self {
         self.cluster = cluster;
         self
@@ -173,12 +177,12 @@ impl Exploration {
         let result = catch_unwind(AssertUnwindSafe(|| test(&cluster, failure, &mut fixture)));
         RunOutcome {
             panic_message: result.err().map(|panic| panic_message(&*panic)),
-            trial: cluster.finish_trial(),
+            trial: cluster.take_finished_trial(),
         }
     }
 
-    /// Replaces the argument that starts with `prefix` by one with the comma-separated `values`. An empty
-    /// list removes the argument.
+    /// Replaces the argument that starts with `prefix`. The new argument lists `values`, separated by commas.
+    /// If `values` is empty, the argument is only removed.
     fn set_list_option(mut self, prefix: &str, values: &[&str]) -> Self {
         self.arguments.retain(|argument| !argument.starts_with(prefix));
         if !values.is_empty() {
@@ -192,13 +196,14 @@ impl Exploration {
 struct RunOutcome {
     /// The message with which the test panicked, if it did.
     panic_message: Option<String>,
+    /// The final state of the run's recording or fault.
     trial: Trial,
 }
 
 /// The outcomes of the runs with injected failures.
 #[derive(Default)]
 struct Summary {
-    runs: usize,
+    run_count: usize,
     has_any_fault_fired: bool,
     /// The panic message and the fault plan of each failed run.
     failure_reports: Vec<String>,
@@ -208,7 +213,7 @@ impl Summary {
     /// Records a run, and prints a line with its outcome.
     fn add(&mut self, failure: &Failure, outcome: RunOutcome) {
         let has_fired = matches!(outcome.trial, Trial::Ended { has_fired: true });
-        self.runs += 1;
+        self.run_count += 1;
         self.has_any_fault_fired |= has_fired;
 
         if let Some(panic) = outcome.panic_message {
@@ -218,8 +223,8 @@ impl Summary {
         } else if has_fired {
             eprintln!("{failure} ... ok");
         } else {
-            // The test harness captures `eprintln!` but not a direct write, so this warning appears even if
-            // the test passes.
+            // Write directly to stderr, so that this warning appears even if the test passes. The test
+            // harness would capture `eprintln!`.
             let _ = writeln!(io::stderr(), "{failure} ... not reached: its fault didn't fire");
         }
     }
@@ -227,23 +232,23 @@ impl Summary {
     /// Panics if any run failed, or if no fault fired.
     #[track_caller]
     fn assert_passed(&self) {
-        let Self { runs, has_any_fault_fired, failure_reports } = self;
-        let failed = failure_reports.len();
+        let Self { run_count, has_any_fault_fired, failure_reports } = self;
+        let failed_count = failure_reports.len();
 
         assert!(
-            failed == 0,
-            "the test fails with {failed} of {runs} failures:\n\n{}",
+            failed_count == 0,
+            "the test fails with {failed_count} of {run_count} failures:\n\n{}",
             failure_reports.join("\n")
         );
         assert!(
             *has_any_fault_fired,
-            "none of {runs} faults fired: the test must make the same calls in each run"
+            "none of {run_count} faults fired: the test must make the same calls in each run"
         );
     }
 }
 
-/// If `strongroom explore` runs this process, appends the current test's name to the trace, so that the
-/// command can attribute the following calls to that test.
+/// If `strongroom explore` runs this process, appends the current test's name to the trace, the file that
+/// records all PKCS#11 calls. The command can then attribute the following calls to that test.
 #[track_caller]
 pub(crate) fn report_test_name() {
     if !is_under_explore_command() {
@@ -251,7 +256,7 @@ pub(crate) fn report_test_name() {
     }
     let Some(trace_path) = env::var_os("STRONGROOM_TRACE").filter(|path| !path.is_empty()) else { return };
 
-    // Rust's test harness names each thread after its test.
+    // Use the thread's name, because Rust's test harness names each thread after its test.
     let thread = thread::current();
     let Some(test) = thread.name().filter(|name| *name != "main") else { return };
 

@@ -1,4 +1,6 @@
-//! Loads and clears fault plans, which determine which calls fail, when they fail, and how.
+//! Loads and clears fault plans, which determine which calls fail, when they fail, and how. A fault *fires*
+//! when it hits a call. A test's *own* plan is one that the test has loaded, as opposed to
+//! [`crate::explore`].
 
 use std::sync::atomic::Ordering;
 
@@ -33,7 +35,7 @@ impl Cluster {
         self.start_own_plan(&output);
     }
 
-    /// Returns the faults of the current plan, and how often each has fired.
+    /// Returns the faults in the current plan, and how many times each has fired.
     ///
     /// # Panics
     ///
@@ -43,8 +45,8 @@ impl Cluster {
         self.list_plan().parse_member("faults")
     }
 
-    /// Removes the fault plan, and ends all of its lasting effects. In an [exploring test](crate::explore),
-    /// no failure is injected into later calls.
+    /// Removes the fault plan, and ends all of its lasting effects. In a test that uses
+    /// [`explore`](crate::explore), no failure is injected into later calls.
     ///
     /// # Panics
     ///
@@ -91,7 +93,8 @@ impl Cluster {
             return;
         }
 
-        // The listing has no source if the daemon no longer has a plan, and the counters are then lost.
+        // `source` is missing if the daemon no longer has a plan. The counters are lost then, so the test
+        // must fail.
         let listing = self.list_plan();
         let source: Option<String> = listing.parse_member("source");
         assert!(

@@ -20,8 +20,8 @@ use libloading::os::unix::{Library as UnixLibrary, RTLD_LOCAL, RTLD_NOW};
 /// assert_eq!(rv, cryptoki_sys::CKR_OK);
 /// ```
 ///
-/// All `Module` values for one path share a single copy of the library, which uses a single cluster. A test
-/// that loads the module therefore needs its own test binary, unless it uses
+/// All `Module` values for one path share a single copy of the library, which connects to a single cluster. A
+/// test that loads the module therefore needs its own test binary, unless it uses
 /// [`Cluster::bound_module`](crate::Cluster::bound_module).
 #[derive(Debug)]
 pub struct Module {
@@ -37,7 +37,7 @@ unsafe impl Send for Module {}
 unsafe impl Sync for Module {}
 
 impl Module {
-    /// Loads a PKCS#11 module of any vendor. Strongroom's module reads `STRONGROOM_CONFIG` in `C_Initialize`,
+    /// Loads any vendor's PKCS#11 module. Strongroom's module reads `STRONGROOM_CONFIG` in `C_Initialize`,
     /// and [`Cluster::configure_this_process`](crate::Cluster::configure_this_process) sets that variable.
     ///
     /// # Panics

@@ -17,7 +17,7 @@ pub struct NodeStatus {
     pub state: String,
     /// The faults that are currently injected into the node.
     pub faults: Vec<String>,
-    /// The revision of the last change that the node has applied.
+    /// The sequence number of the last change to the cluster that the node has applied.
     pub revision: u64,
     /// The number of open connections.
     pub connections: u64,
@@ -57,19 +57,19 @@ impl Cluster {
         self.run_fault_command("heal", node, &[]);
     }
 
-    /// Delays each response of a node. A delay of zero ends the fault.
+    /// Delays each response from a node. A delay of zero ends the fault.
     #[track_caller]
     pub fn delay(&self, node: u16, delay: Duration) {
         self.run_fault_command("delay", node, &[&delay.as_millis().to_string()]);
     }
 
-    /// Breaks the connection in `percent` percent of a node's calls. Zero ends the fault.
+    /// Breaks the connection during the given percentage of a node's calls. Zero ends the fault.
     #[track_caller]
     pub fn drop_calls(&self, node: u16, percent: u8) {
         self.run_fault_command("drop", node, &[&percent.to_string()]);
     }
 
-    /// Makes a node reject `percent` percent of its calls as busy. Zero ends the fault.
+    /// Makes a node reject the given percentage of its calls as busy. Zero ends the fault.
     #[track_caller]
     pub fn throttle(&self, node: u16, percent: u8) {
         self.run_fault_command("throttle", node, &[&percent.to_string()]);
@@ -136,7 +136,8 @@ impl Cluster {
         let nodes = self.nodes().into_iter().map(|node| Node { socket: node.socket, address: node.address });
         self.up.nodes = nodes.collect();
 
-        // A restart must not pass the original number of nodes to `strongroom up`.
+        // Clear the configured number of nodes, so that a restart doesn't pass an outdated one to
+        // `strongroom up`.
         self.builder.nodes = None;
     }
 }

@@ -17,19 +17,20 @@ use crate::wait::wait_for_exit;
 /// The time limit of [`run`] and [`run_any`].
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The time limit for reading a program's output after the program has exited. Its child processes can keep
-/// the pipe open indefinitely.
+/// The time limit for reading a program's output after the program has exited. The limit is necessary because
+/// the program's children can keep the pipe open indefinitely.
 const OUTPUT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The time within which a background program must exit after `SIGTERM`, before it's killed.
 const SIGTERM_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The maximum number of bytes from the end of each output stream that a report includes.
-const MAX_REPORTED_OUTPUT: usize = 8 * 1024;
+/// The maximum number of bytes that [`Finished::report`] includes from the end of each output stream.
+const MAX_REPORTED_OUTPUT_LEN: usize = 8 * 1024;
 
 /// The exit status and the output of a program that has exited.
 #[derive(Debug)]
 pub struct Finished {
+    /// The command line, for messages.
     command: String,
     status: ExitStatus,
     stdout: Vec<u8>,
@@ -71,7 +72,7 @@ impl Finished {
     pub fn report(&self) -> String {
         let mut report = format!("`{}` ended with {}", self.command, self.status);
         for (name, bytes) in [("standard output", &self.stdout), ("standard error", &self.stderr)] {
-            let tail = &bytes[bytes.len().saturating_sub(MAX_REPORTED_OUTPUT)..];
+            let tail = &bytes[bytes.len().saturating_sub(MAX_REPORTED_OUTPUT_LEN)..];
             let text = String::from_utf8_lossy(tail);
             let _ = write!(report, "\n--- {name}\n{}", text.trim_end());
         }
@@ -176,6 +177,7 @@ pub fn run_with(command: &mut Command, input: &[u8], limit: Duration) -> Finishe
 /// program.
 #[derive(Debug)]
 pub struct Background {
+    /// The command line, for messages.
     name: String,
     child: Child,
 }
@@ -249,7 +251,7 @@ fn spawn_in_own_group(command: &mut Command, name: &str) -> Child {
 fn read_in_background(mut pipe: impl Read + Send + 'static) -> mpsc::Receiver<Vec<u8>> {
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
-        // After a read error, the output up to that error is still useful.
+        // Ignore a read error, because the output up to that error is still useful.
         let mut bytes = Vec::new();
         let _ = pipe.read_to_end(&mut bytes);
         let _ = sender.send(bytes);

@@ -20,8 +20,8 @@ pub fn wait_until(what: &str, limit: Duration, mut done: impl FnMut() -> bool) {
     while !done() {
         assert!(started.elapsed() < limit, "timed out after {limit:?} waiting until {what}");
 
-        // Many conditions start a process, so polling at a high rate would keep a core busy during a long
-        // wait.
+        // Back off over time. Many conditions start a process, so polling at a high rate would keep a CPU
+        // core busy during a long wait.
         let delay = (started.elapsed() / 20).clamp(Duration::from_millis(1), Duration::from_millis(100));
         thread::sleep(delay);
     }
@@ -29,7 +29,7 @@ pub fn wait_until(what: &str, limit: Duration, mut done: impl FnMut() -> bool) {
 
 /// Returns a currently free TCP port on the loopback interface.
 ///
-/// The port is left in the state `TIME_WAIT`, so for a minute, the system doesn't assign it to another
+/// The port is left in the state `TIME_WAIT`, so that for a minute, the system doesn't assign it to another
 /// socket. A server can still listen on the port if it sets `SO_REUSEADDR`, as nearly all servers do.
 ///
 /// # Panics
@@ -50,13 +50,16 @@ pub fn free_port() -> u16 {
 /// Waits until a process has exited, and returns false if it's still running after `limit`. A zombie counts
 /// as having exited.
 pub(crate) fn wait_for_exit(pid: u32, limit: Duration) -> bool {
+    // No running process can have an invalid ID.
     let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) else { return true };
 
     match pidfd_open(pid, PidfdFlags::empty()) {
         // A pidfd becomes readable when its process exits.
         Ok(pidfd) => wait_until_readable(pidfd.as_fd(), limit),
+        // The process no longer exists.
         Err(Errno::SRCH) => true,
-        // Linux before 5.3 doesn't have `pidfd_open`, and some sandboxes forbid it.
+        // Fall back to polling, because Linux before 5.3 doesn't have `pidfd_open`, and some sandboxes forbid
+        // it.
         Err(_) => poll_for_exit(pid, limit),
     }
 }

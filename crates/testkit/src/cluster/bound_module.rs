@@ -1,4 +1,4 @@
-//! Binds a copy of the module to one cluster, so that a process can use several clusters.
+//! Binds a copy of the PKCS#11 module to one cluster, so that a process can use several clusters.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -11,7 +11,7 @@ use super::Cluster;
 /// (`pkcs11-shim/src/library_name.rs`).
 const BOUND_FILE_NAME: &str = "strongroom-bound.so";
 
-/// Keeps one thread from loading a copy while another thread is still writing it.
+/// Keeps one thread from loading a copy of the module while another thread is still writing that copy.
 static COPY_LOCK: Mutex<()> = Mutex::new(());
 
 impl Cluster {

@@ -14,6 +14,7 @@ pub struct Builder {
     extra_arguments: Vec<String>,
     pub(super) seed: Option<PathBuf>,
     officer_password: Option<String>,
+    /// The name and the password of each crypto user.
     crypto_users: Vec<(String, String)>,
     uninitialized: bool,
     own_ca: bool,
@@ -37,8 +38,9 @@ impl Builder {
         self
     }
 
-    /// Creates the tokens, keys and certificates of a seed file. The builder's other settings override the
-    /// file's label and PINs. A restart doesn't read the file again, so a deleted key stays deleted.
+    /// Creates the tokens, keys and certificates that a seed file describes. The builder's other settings
+    /// override the file's label and PINs. A restart doesn't read the file again, so a deleted key stays
+    /// deleted.
     pub fn seed(mut self, file: impl AsRef<Path>) -> Self {
         self.seed = Some(file.as_ref().to_owned());
         self
@@ -50,14 +52,14 @@ impl Builder {
         self
     }
 
-    /// Sets the profile: `standard`, which is the default, `cloudhsm`, `strict`, or the path of a twin's
-    /// file.
+    /// Sets the profile, which selects the cluster's rules: `standard` (the default), `cloudhsm`, `strict`,
+    /// or the path of a twin file. A twin file describes another device, which the cluster then imitates.
     pub fn profile(mut self, profile: &str) -> Self {
         self.profile = Some(profile.into());
         self
     }
 
-    /// Lets a twin imitate the weaker key protection of its device, like the option `--weak-defaults`.
+    /// With a twin file, also imitates the device's weaker key protection, like the option `--weak-defaults`.
     pub fn weak_defaults(mut self) -> Self {
         self.extra_arguments.push("--weak-defaults".into());
         self
@@ -75,8 +77,8 @@ impl Builder {
         self
     }
 
-    /// Adds an officer in addition to `admin`, as `name` or `name:password`. All officers then get approval
-    /// keys.
+    /// Adds an officer in addition to `admin`, as `name` or `name:password`. Each officer then gets a key
+    /// with which to approve operations that need a [quorum](Self::quorum).
     pub fn officer(self, officer: &str) -> Self {
         self.option("--officer", officer)
     }
@@ -130,8 +132,8 @@ impl Builder {
         self
     }
 
-    /// Makes the test panic if a fault plan ends with a fault that never fired. A plan ends when the test
-    /// replaces or clears it, stops or kills the daemon, or drops the cluster.
+    /// Makes the test panic if a [fault plan](Cluster::load_plan) ends with a fault that never fired. A plan
+    /// ends when the test replaces or clears it, stops or kills the daemon, or drops the cluster.
     pub fn fail_on_unfired(mut self) -> Self {
         self.fails_on_unfired = true;
         self
@@ -152,13 +154,14 @@ impl Builder {
     }
 
     /// Returns the content of the daemon's `config.toml`, or `None` if the daemon needs no such file. Fast
-    /// password hashes are enabled in that file, so that they stay enabled however the test restarts the
-    /// daemon.
+    /// password hashes are enabled in that file, so that they stay enabled no matter how the test restarts
+    /// the daemon.
     pub(super) fn config_file(&self) -> Option<String> {
         const FAST_HASHES: &str = "insecure_fast_password_hashes";
         let custom = self.daemon_config.as_deref().unwrap_or_default();
 
-        // If the test's configuration has the key already, adding it again would be invalid TOML.
+        // Don't add the setting if the test's configuration already has it, because TOML forbids duplicate
+        // keys.
         if self.secure_password_hashes || custom.contains(FAST_HASHES) {
             return self.daemon_config.clone();
         }

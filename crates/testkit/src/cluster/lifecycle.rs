@@ -22,7 +22,7 @@ const UP_TIMEOUT: Duration = Duration::from_secs(60);
 const DOWN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time limit for `strongroom trace errors`.
 const TRACE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The number of lines from the end of the daemon's log that are printed when a test panics.
+/// The number of lines from the end of the daemon's log to print when a test panics.
 const MAX_LOG_LINES: usize = 30;
 
 impl Cluster {
@@ -183,7 +183,8 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // The daemon must be stopped even if a fault never fired, so the panic of that check is deferred.
+        // Ending the fault plan can panic if a fault never fired. Defer that panic until the daemon has
+        // stopped.
         let mut plan_check = Ok(());
         if thread::panicking() {
             self.print_diagnostics();
@@ -208,7 +209,8 @@ fn create_home(home: &Path, builder: &Builder) {
         write_private(&home.join("config.toml"), config.as_bytes());
     }
 
-    // This marker disables flushes (`crates/daemon-home/src/temporary.rs`). Older daemons ignore it.
+    // Mark the directory as temporary, which disables flushing to disk
+    // (`crates/daemon-home/src/temporary.rs`). Older daemons ignore the marker.
     if !builder.durable {
         let canonical = fs::canonicalize(home).expect("the path of a new folder");
         write_private(&home.join("temporary"), canonical.as_os_str().as_encoded_bytes());
@@ -228,7 +230,7 @@ fn write_private(path: &Path, content: &[u8]) {
     fs::set_permissions(path, Permissions::from_mode(0o600)).expect("permissions of a new file");
 }
 
-/// Reads the password of a cluster's officer `admin` from `secrets.json`.
+/// Reads the password of a cluster's officer `admin` from `file`, the home directory's `secrets.json`.
 fn read_officer_password(file: &str, cluster: &str) -> String {
     let content = fs::read(file).unwrap_or_else(|error| panic!("{file} can't be read: {error}"));
     let secrets: Value = serde_json::from_slice(&content).expect("JSON in secrets.json");

@@ -13,8 +13,8 @@ use crate::process::DEFAULT_TIMEOUT;
 /// The command's name in messages.
 const COMMAND: &str = "`strongroom trace plans`";
 
-/// A running `strongroom trace plans`. The command records until its standard input is closed, so it never
-/// outlives this process.
+/// A running `strongroom trace plans`. The command prints one line of JSON when it starts recording, and
+/// another with the fault plans once its standard input is closed. It therefore never outlives this process.
 #[derive(Debug)]
 pub(crate) struct Recording {
     child: Child,
@@ -29,7 +29,7 @@ pub(crate) enum RecordingError {
     Response(ResponseError),
     /// The fault plans in the command's response can't be parsed.
     InvalidPlans(serde_json::Error),
-    /// No selected failure applies to any recorded call. `calls` is the command's count of those calls.
+    /// None of the selected failures applies to any recorded call. `calls` is the number of those calls.
     NoPlans { calls: Value },
 }
 
@@ -63,6 +63,7 @@ impl Recording {
 
     /// Stops the recording, and returns the failures that can be injected into the recorded calls.
     pub(super) fn finish(mut self) -> Result<Vec<Failure>, RecordingError> {
+        // Closing the standard input makes the command stop and print its plans.
         drop(self.child.stdin.take());
         let mut response = self.next_response().map_err(RecordingError::Response)?;
 

@@ -1,4 +1,5 @@
-//! Resets the process-wide state between the runs of exploring tests: the environment, and the loaded module.
+//! Resets the process-wide state between the runs of [`explore`](crate::explore): the environment, and the
+//! loaded PKCS#11 module.
 
 use std::ffi::OsString;
 use std::os::raw::c_int;
@@ -16,8 +17,8 @@ const RTLD_NOLOAD: c_int = 4;
 
 static PROCESS_LOCK: Mutex<()> = Mutex::new(());
 
-/// The exclusive right to change the environment and to finalize the module. Only one exploration holds it at
-/// a time.
+/// A lock guard that grants the exclusive right to change the environment and to finalize the module. Only
+/// one exploration holds it at a time.
 pub(super) struct ThisProcess {
     _guard: MutexGuard<'static, ()>,
 }
@@ -33,7 +34,7 @@ pub(super) struct Configured<'a> {
 impl ThisProcess {
     /// Waits until no other exploration is running.
     pub(super) fn lock() -> Self {
-        // Poisoning is harmless, because an exploration that panics still restores the process's state.
+        // Ignore poisoning, because an exploration that panics still restores the process's state.
         Self { _guard: PROCESS_LOCK.lock().unwrap_or_else(PoisonError::into_inner) }
     }
 

@@ -1,4 +1,5 @@
-//! Tracks one run of an exploring test, which either records calls or injects a fault.
+//! Tracks a *trial*: one run of a test under [`explore`](crate::explore). The first trial records the test's
+//! calls, and each later one injects a fault.
 
 use std::mem;
 use std::sync::{MutexGuard, PoisonError};
@@ -18,9 +19,9 @@ pub(crate) enum Trial {
     Recording(Recording),
     /// The recording has ended, and has yielded the failures to inject.
     Recorded(Result<Vec<Failure>, RecordingError>),
-    /// The fault plan of a failure is loaded.
+    /// The fault plan that injects this run's failure is loaded.
     Loaded,
-    /// The fault plan is no longer in effect.
+    /// The fault plan is no longer in effect. `has_fired` is true if its fault hit a call.
     Ended { has_fired: bool },
 }
 
@@ -50,9 +51,9 @@ impl Cluster {
         };
     }
 
-    /// Ends the run and clears its fault plan, unless the test has already done so. Returns the run's final
-    /// state.
-    pub(super) fn finish_trial(&self) -> Trial {
+    /// Like [`Self::end_trial`], but also clears the fault plan if the test hasn't done so. Returns the run's
+    /// final state, and resets the cluster's state to [`Trial::None`].
+    pub(super) fn take_finished_trial(&self) -> Trial {
         if matches!(*self.trial(), Trial::Loaded) {
             self.clear_plan();
         }

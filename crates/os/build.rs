@@ -1,5 +1,5 @@
-//! Sets `cfg(linked_by_zig)` if Zig is the linker, as it is for the packages. `src/unload.rs` then supplies a
-//! destructor that Zig's C runtime omits.
+//! Sets `cfg(linked_by_zig)` if Zig is the linker, as it is for the release packages. `src/unload.rs` then
+//! supplies the destructor that removes a library's exit and fork handlers when the library is unloaded.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

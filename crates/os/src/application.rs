@@ -40,7 +40,8 @@ pub fn name_of(process: impl std::fmt::Display) -> Option<Vec<u8>> {
     Some(name)
 }
 
-/// Returns the time in seconds on a monotonic clock that a process shares with its forked children.
+/// Returns the time in seconds on a monotonic clock. The values of a process and of its forked children are
+/// comparable.
 pub fn monotonic_seconds() -> u64 {
     #[cfg(unix)]
     return rustix::time::clock_gettime(rustix::time::ClockId::Monotonic).tv_sec.unsigned_abs();
@@ -51,8 +52,8 @@ pub fn monotonic_seconds() -> u64 {
     }
 }
 
-/// Writes to standard error without taking the standard library's lock, which a forked child may have
-/// inherited in the locked state.
+/// Writes to standard error. On Unix this makes a single `write(2)` and bypasses the standard library's lock,
+/// which a forked child may have inherited in the locked state.
 ///
 /// # Errors
 ///
@@ -85,9 +86,9 @@ pub fn read_if_readable(address: u64) -> Option<u64> {
 
         // SAFETY: the kernel writes at most `len` bytes through `local`, which points to the `len` bytes of
         // `number`. The kernel validates the address in `remote` itself.
-        let read =
+        let read_len =
             unsafe { libc::process_vm_readv(libc::getpid(), &raw const local, 1, &raw const remote, 1, 0) };
-        if usize::try_from(read) == Ok(len) { Some(number) } else { None }
+        if usize::try_from(read_len) == Ok(len) { Some(number) } else { None }
     }
     #[cfg(not(target_os = "linux"))]
     {

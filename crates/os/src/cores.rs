@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// Returns the number of cores that this process can keep busy, which a CPU quota can lower. The result is
 /// cached, because computing it reads several files.
 pub fn available() -> usize {
-    // Not a `OnceLock`, which would hang in a child that was forked while another thread initialized it.
+    // 0 means "not computed yet". This isn't a `OnceLock`, which would hang in a child that was forked while
+    // another thread was initializing it.
     static CORES: AtomicUsize = AtomicUsize::new(0);
 
     if CORES.load(Ordering::Relaxed) == 0 {
@@ -26,11 +27,12 @@ pub struct Load {
 }
 
 impl Load {
-    /// Returns the current load, or `None` if the system doesn't report it. Only Linux does.
+    /// Returns the current load, or `None` if it's unknown, as it always is in portable mode.
     pub fn now() -> Option<Self> {
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
-            // The fourth field is `runnable/all` (proc_loadavg(5)).
+            // The line looks like `0.20 0.18 0.12 1/80 11206`, where 1 of 80 threads is runnable
+            // (proc_loadavg(5)).
             let line = std::fs::read_to_string("/proc/loadavg").ok()?;
             let runnable = line.split([' ', '/']).nth(3)?.parse().ok()?;
             let cores = rustix::thread::sched_getaffinity(None).ok()?.count() as usize;

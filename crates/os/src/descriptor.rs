@@ -34,14 +34,15 @@ impl Identify for File {
     }
 }
 
-/// A regular file that stays open for appending, so that a process can still write to the file after changing
-/// its user or its root directory.
+/// A regular file that is kept open for appending. The process can then still write to the file after it has
+/// changed its user or its root directory.
 #[derive(Debug)]
 pub struct HeldFile(File);
 
 impl HeldFile {
-    /// `O_NONBLOCK` has no effect on a regular file. It distinguishes this descriptor from one that the
-    /// application has opened under the same number, for the same file or for one that reuses its inode.
+    /// The flags of the descriptor. `O_NONBLOCK` has no effect on a regular file, and serves as a marker. If
+    /// the application reuses the descriptor's number for a file with the same inode, the missing marker
+    /// shows that the descriptor has been replaced.
     #[cfg(unix)]
     const FLAGS: OFlags = OFlags::WRONLY.union(OFlags::APPEND).union(OFlags::NONBLOCK);
 
@@ -49,9 +50,10 @@ impl HeldFile {
     ///
     /// # Errors
     ///
-    /// Returns the errors of `open(2)`, and `Unsupported` where keeping the file open would do harm: on
-    /// Windows, an open file is hard to delete, and the reader of a pipe or a device would wait until this
-    /// process exits.
+    /// Returns the errors of `open(2)`. Returns `Unsupported` if keeping the file open would do harm:
+    ///
+    /// - on Windows, where an open file is hard to delete
+    /// - for a pipe or a device, whose reader would wait until this process exits
     pub fn open(path: &Path) -> io::Result<Self> {
         #[cfg(unix)]
         if path.is_file() || !path.exists() {
@@ -80,6 +82,7 @@ impl HeldFile {
 
 impl Identify for HeldFile {
     fn identity(&self) -> io::Result<Identity> {
+        // A descriptor without these flags isn't the one that `open` created.
         #[cfg(unix)]
         if !rustix::fs::fcntl_getfl(&self.0)?.contains(Self::FLAGS) {
             return Err(rustix::io::Errno::BADF.into());
@@ -92,7 +95,7 @@ impl Identify for HeldFile {
 #[cfg(unix)]
 #[allow(clippy::unnecessary_cast, reason = "macOS has a signed number for the device")]
 pub(crate) fn socket_identity(socket: impl AsFd, peer: Option<SocketAddr>) -> io::Result<Identity> {
-    // On macOS, all TCP sockets have the same device and inode.
+    // On macOS, all TCP sockets have the same device and inode, so their addresses identify them instead.
     if let Some(peer) = peer
         && crate::is_portable()
     {
@@ -108,8 +111,8 @@ pub(crate) fn socket_identity(socket: impl AsFd, peer: Option<SocketAddr>) -> io
 fn identity_by_addresses(socket: impl AsFd, original_peer: SocketAddr) -> io::Result<Identity> {
     let local = SocketAddr::try_from(rustix::net::getsockname(&socket)?)?;
 
-    // A socket has no peer after a reset. Its identity must stay the same, or the library would treat the
-    // descriptor as the application's and never close it.
+    // A socket has no peer after a reset, so the original peer is used. If the identity changed, the library
+    // would treat the descriptor as the application's and never close it.
     let peer = match rustix::net::getpeername(&socket) {
         Ok(Some(peer)) => SocketAddr::try_from(peer)?,
         _ => original_peer,
@@ -131,8 +134,8 @@ pub(crate) fn socket_identity<T>(_socket: T, _peer: Option<SocketAddr>) -> io::R
 
 /// Moves a descriptor to a number above those of standard input, output and error.
 ///
-/// If an application has closed its standard streams, the next descriptors get their numbers. Everything that
-/// the application prints would then go to the library's socket or file.
+/// If an application has closed its standard streams, newly opened descriptors reuse their numbers.
+/// Everything that the application prints would then go to the library's socket or file.
 #[cfg(unix)]
 pub(crate) fn move_above_stdio<T: AsFd + From<OwnedFd>>(descriptor: T) -> io::Result<T> {
     const MIN_DESCRIPTOR: i32 = 3;

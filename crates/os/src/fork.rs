@@ -13,7 +13,8 @@ use std::sync::atomic::{AtomicU8, Ordering};
 /// `madvise`, and in portable mode, the detector compares process IDs instead.
 pub struct ForkDetector {
     /// A byte in the wiped page, which is 1 in the original process and 0 in a child.
-    mark: Option<&'static AtomicU8>,
+    marker: Option<&'static AtomicU8>,
+    /// The ID of the process that created the detector.
     pid: u32,
 }
 
@@ -22,33 +23,34 @@ impl ForkDetector {
     #[expect(clippy::new_without_default, reason = "each detector leaks a page")]
     pub fn new() -> Self {
         #[cfg(target_os = "linux")]
-        let mark = if crate::is_portable() { None } else { map_wipe_on_fork_page() };
+        let marker = if crate::is_portable() { None } else { map_wipe_on_fork_page() };
         #[cfg(not(target_os = "linux"))]
-        let mark: Option<&AtomicU8> = None;
+        let marker: Option<&AtomicU8> = None;
 
-        if let Some(mark) = mark {
-            mark.store(1, Ordering::Relaxed);
+        if let Some(marker) = marker {
+            marker.store(1, Ordering::Relaxed);
         }
-        Self { mark, pid: process_id() }
+        Self { marker, pid: process_id() }
     }
 
     /// Returns whether this process is a forked child of the process that created the detector.
     #[inline]
     pub fn is_forked_child(&self) -> bool {
-        match self.mark {
-            Some(mark) => mark.load(Ordering::Relaxed) == 0,
+        match self.marker {
+            Some(marker) => marker.load(Ordering::Relaxed) == 0,
             None => process_id() != self.pid,
         }
     }
 
-    /// Records a fork; call this from the child's fork handler. It covers systems that accept
-    /// `MADV_WIPEONFORK` but don't wipe the page.
+    /// Records a fork. Call this from the child's fork handler, so that forks are also detected on systems
+    /// that accept `MADV_WIPEONFORK` but don't wipe the page.
     pub fn record_fork(&self) {
-        // An earlier fork handler may have called the library, which then created this detector in the child.
-        if let Some(mark) = self.mark
+        // The process IDs are compared because an earlier fork handler may have called the library, which
+        // then created this detector in the child. Such a detector must not report a fork.
+        if let Some(marker) = self.marker
             && process_id() != self.pid
         {
-            mark.store(0, Ordering::Relaxed);
+            marker.store(0, Ordering::Relaxed);
         }
     }
 }
@@ -112,7 +114,8 @@ fn map_wipe_on_fork_page() -> Option<&'static AtomicU8> {
 
     // SAFETY: `page` is the private mapping from above, and nothing refers to its content yet.
     let accepts = |advice| unsafe { libc::madvise(page, LEN, advice) } == 0;
-    // Some emulators report success for any advice without following it. An invalid advice exposes them.
+    // Some emulators report success for any advice without following it. So `MADV_WIPEONFORK` is trusted only
+    // on a system that rejects an invalid advice.
     if accepts(UNKNOWN_ADVICE) || !accepts(libc::MADV_WIPEONFORK) {
         // SAFETY: `page` is the mapping from above, and no reference to it exists.
         unsafe { libc::munmap(page, LEN) };
@@ -146,7 +149,7 @@ mod tests {
         let fork_detector = ForkDetector::new();
         assert!(!fork_detector.is_forked_child());
         assert!(in_child(|| fork_detector.is_forked_child()));
-        let by_pid = ForkDetector { mark: None, pid: process_id() };
+        let by_pid = ForkDetector { marker: None, pid: process_id() };
         assert!(!by_pid.is_forked_child());
         assert!(in_child(|| by_pid.is_forked_child()));
     }

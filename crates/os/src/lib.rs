@@ -2,8 +2,8 @@
 //! call.
 //!
 //! Many functions start with a Linux-specific branch that is faster or more exact, followed by the code for
-//! macOS and Windows. In portable mode ([`is_portable`]), Linux skips its own branch, so that tests on Linux
-//! cover the code for the other systems.
+//! macOS and Windows. Those two systems always run in *portable mode* ([`is_portable`]). Tests can select
+//! that mode on Linux, which then skips its own branch, so that they cover the code for the other systems.
 
 #![deny(unsafe_code)]
 

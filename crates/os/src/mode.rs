@@ -1,4 +1,5 @@
-//! Portable mode, in which Linux runs the code for macOS and Windows, so that tests on Linux cover that code.
+//! Portable mode, which avoids Linux-specific features. macOS and Windows always run in this mode. Linux can
+//! select it too, so that tests on Linux cover the code for the other systems.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -14,7 +15,8 @@ const PORTABLE: u8 = 2;
 /// macOS and Windows.
 #[inline]
 pub fn is_portable() -> bool {
-    // A `OnceLock` would hang in a child that was forked while another thread initialized it.
+    // This isn't a `OnceLock`, which would hang in a child that was forked while another thread was
+    // initializing it.
     static MODE: AtomicU8 = AtomicU8::new(UNKNOWN);
 
     if cfg!(not(target_os = "linux")) {
@@ -24,6 +26,7 @@ pub fn is_portable() -> bool {
     let mut mode = MODE.load(Ordering::Relaxed);
     if mode == UNKNOWN {
         let is_set = std::env::var_os(PORTABLE_VARIABLE).is_some_and(|value| !value.is_empty());
+        // A setuid program ignores the variable, because a less privileged caller controls it.
         mode = if is_set && !crate::application::is_privileged() { PORTABLE } else { NATIVE };
         MODE.store(mode, Ordering::Relaxed);
     }

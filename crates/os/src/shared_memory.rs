@@ -44,7 +44,7 @@ impl SharedWords {
     pub fn create(path: &Path) -> io::Result<Self> {
         // An existing file must never be truncated, because readers may still have it mapped.
         let file = files::create_readable(path, WORLD_READABLE, IfExists::Keep)?;
-        // The daemon's umask has removed the permissions of other users.
+        // The daemon's umask removes the permissions of other users from a new file, so restore them.
         #[cfg(unix)]
         files::set_mode(path, WORLD_READABLE)?;
 
@@ -85,7 +85,7 @@ impl SharedWordsReader {
         self.words()[index].load(Ordering::Relaxed)
     }
 
-    /// Returns the identity of the mapped file, which doesn't depend on the path that it was opened by.
+    /// Returns the identity of the mapped file, which doesn't depend on the path used to open it.
     pub const fn file(&self) -> Identity {
         self.file
     }
@@ -109,7 +109,8 @@ pub fn create(size: usize) -> io::Result<File> {
     {
         let file = memfd_create(c"strongroom", MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING)?;
         ftruncate(&file, size as u64)?;
-        // If a client could shrink the memory, SIGBUS would kill the daemon at its next access.
+        // Seal the size. If a client could shrink the memory, SIGBUS would kill the daemon at its next
+        // access.
         fcntl_add_seals(&file, SealFlags::SHRINK | SealFlags::GROW)?;
         Ok(file.into())
     }
@@ -123,8 +124,8 @@ pub fn create(size: usize) -> io::Result<File> {
 /// Prevents `write(2)` on memory from [`create`], and new writable mappings of it. Existing mappings stay
 /// writable.
 ///
-/// An application may keep writing to a descriptor that it has closed, and whose number the memory has
-/// reused. With the seal, such a write fails instead of corrupting messages.
+/// An application may keep writing to a descriptor number after closing it. If the memory's descriptor has
+/// reused that number, the seal makes such a write fail instead of corrupting the memory.
 pub fn seal(memory: &File) {
     // The error is ignored, because Linux before 5.1 doesn't support `F_SEAL_FUTURE_WRITE`.
     #[cfg(target_os = "linux")]

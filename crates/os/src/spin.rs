@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-/// The time between two yields. Yields are rare because each can take 2 µs, during which the thread can't
-/// poll, and because a yield takes execution units from the other hardware thread of the core.
+/// The time between two yields. Yields are rare for two reasons: each can keep the thread from polling for
+/// 2 µs, and each takes execution units from the core's other hardware thread.
 const YIELD_INTERVAL: Duration = Duration::from_micros(8);
 /// The number of pause instructions between two polls.
 const PAUSES_PER_POLL: usize = 2;
@@ -15,7 +15,7 @@ pub struct Spinner {
     start: Instant,
     /// The time from `start` to the end of the last pause.
     elapsed: Duration,
-    /// The value of `elapsed` from which the next pause yields.
+    /// Once `elapsed` has reached this value, the next pause yields.
     next_yield: Duration,
 }
 
@@ -41,8 +41,8 @@ impl Spinner {
         self.elapsed.saturating_sub(previous)
     }
 
-    /// Restarts the measurement of [`Self::pause`], so that its next result excludes the time spent since the
-    /// last pause.
+    /// Call this after doing other work between two pauses. The next result of [`Self::pause`] then excludes
+    /// the time that the work took.
     pub fn resume(&mut self) {
         self.elapsed = self.start.elapsed();
     }
@@ -72,7 +72,8 @@ pub fn was_preempted() -> bool {
             usage
         };
 
-        // Both counts stay 0 if `getrusage` fails, and in sandboxes that don't count context switches.
+        // Both counts stay 0 if `getrusage` fails, and in sandboxes that don't count context switches. A
+        // preemption can't be ruled out then. Otherwise, each preemption increments `ru_nivcsw`.
         let is_counted = usage.ru_nvcsw > 0 || usage.ru_nivcsw > 0;
         return !is_counted || PREEMPTIONS.replace(usage.ru_nivcsw) != usage.ru_nivcsw;
     }

@@ -3,15 +3,16 @@
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Returns the ID of the calling thread. On Linux this is the kernel's thread ID. In portable mode it's a
-/// number that is unique within the process.
+/// Returns the ID of the calling thread. On Linux this is the kernel's thread ID. In portable mode (macOS and
+/// Windows) it's a number that is unique within the process.
 pub fn id() -> u32 {
     #[cfg(target_os = "linux")]
     if !crate::is_portable() {
         return u32::try_from(rustix::thread::gettid().as_raw_nonzero().get()).unwrap_or(0);
     }
 
-    // A `Cell` has no destructor, so the ID stays accessible while the thread exits.
+    // 0 means "not assigned yet". A `Cell` has no destructor, so the ID stays accessible while the thread
+    // exits.
     thread_local!(static ID: Cell<u32> = const { Cell::new(0) });
     static NEXT_ID: AtomicU32 = AtomicU32::new(1);
 
@@ -21,8 +22,8 @@ pub fn id() -> u32 {
     ID.get()
 }
 
-/// Returns the index of the core on which the calling thread runs. Portable mode doesn't query the system,
-/// and assigns the indexes to threads in a round robin instead.
+/// Returns the index of the core on which the calling thread runs. In portable mode the real core is unknown,
+/// so the indexes are assigned to threads round robin instead.
 #[inline]
 pub fn core() -> usize {
     #[cfg(target_os = "linux")]

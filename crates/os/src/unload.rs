@@ -33,7 +33,10 @@ mod glibc {
 
     type ForkHandler = Option<unsafe extern "C" fn()>;
 
-    // The Linux Standard Base specifies these symbols.
+    // The Linux Standard Base specifies these symbols. Each exit or fork handler is registered with an
+    // `owner`, an address that glibc calls a handle. `__cxa_finalize` runs and removes the exit handlers of
+    // one owner, and removes its fork handlers. A library's destructor calls it with the library's own
+    // handle.
     unsafe extern "C" {
         fn __register_atfork(
             before: ForkHandler,
@@ -81,8 +84,9 @@ mod glibc {
             return;
         }
 
-        // `exit` runs both functions in reverse order, so `record_exit` comes first. `dlclose` runs only
-        // `run_unload_handler`, because only that function is registered under the library's handle.
+        // glibc runs `run_unload_handler` both in `dlclose` and in `exit`, and `record_exit` distinguishes
+        // the two. `exit` runs the functions in reverse order, so `record_exit` sets its flag first.
+        // `dlclose` doesn't run `record_exit`, which isn't registered under the library's handle.
         // SAFETY: neither function stays registered after the library is unmapped. The C runtime removes
         // `run_unload_handler` during `dlclose`, and `run_unload_handler` removes `record_exit`.
         unsafe {
@@ -91,9 +95,10 @@ mod glibc {
         }
     }
 
-    /// Registers fork handlers that glibc removes when the library is unloaded. The C library's own
-    /// `pthread_atfork` passes the value of `__dso_handle` as their owner, which only GCC's startup files
-    /// set.
+    /// Registers fork handlers that glibc removes when the library is unloaded.
+    ///
+    /// The C library's own `pthread_atfork` isn't enough. It passes the value of `__dso_handle` as the owner,
+    /// and only GCC's startup files set that value.
     ///
     /// # Safety
     ///
@@ -117,6 +122,8 @@ mod glibc {
             && !IS_EXITING.load(Ordering::Relaxed)
         {
             handler();
+
+            // Unregister `record_exit`, whose code is about to be unmapped.
             // SAFETY: only `record_exit` is registered under this handle, so no other handler runs or is
             // removed.
             unsafe { __cxa_finalize(record_exit_handle()) };

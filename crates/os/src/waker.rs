@@ -8,13 +8,14 @@ use std::sync::{Condvar, Mutex, PoisonError};
 #[cfg(target_os = "linux")]
 use rustix::thread::futex;
 
-/// Wakes selected threads among those that wait in the client's request queue of one core.
+/// Wakes a chosen subset of the threads that wait on it. The client has one waker for each core's request
+/// queue.
 #[derive(Debug, Default)]
 pub struct GroupWaker {
     /// The number of wake-ups so far. On Linux, this is the futex word.
     count: AtomicU32,
     /// The number of waiters so far, which selects the bit for the next waiter.
-    waiters: AtomicU32,
+    waiter_count: AtomicU32,
     /// The mutex for `woken`.
     lock: Mutex<()>,
     /// The replacement for the futex in portable mode, where every wake-up reaches all waiters.
@@ -31,7 +32,7 @@ impl GroupWaker {
     pub const fn new() -> Self {
         Self {
             count: AtomicU32::new(0),
-            waiters: AtomicU32::new(0),
+            waiter_count: AtomicU32::new(0),
             lock: Mutex::new(()),
             woken: Condvar::new(),
         }
@@ -39,7 +40,7 @@ impl GroupWaker {
 
     /// Assigns a bit to a thread that is about to wait, and returns the set that contains only that thread.
     pub fn new_waiter(&self) -> WaiterSet {
-        WaiterSet(1 << (self.waiters.fetch_add(1, Ordering::Relaxed) % u32::BITS))
+        WaiterSet(1 << (self.waiter_count.fetch_add(1, Ordering::Relaxed) % u32::BITS))
     }
 
     /// Returns the number of wake-ups so far, which the caller passes to [`Self::wait`].
@@ -70,7 +71,8 @@ impl GroupWaker {
 
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
-            let _ = futex::wake_bitset(&self.count, futex::Flags::PRIVATE, i32::MAX.unsigned_abs(), waiters);
+            let max_woken = i32::MAX.unsigned_abs();
+            let _ = futex::wake_bitset(&self.count, futex::Flags::PRIVATE, max_woken, waiters);
             return;
         }
 

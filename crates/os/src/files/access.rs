@@ -1,4 +1,4 @@
-//! The owners and permissions of files, and the shell commands that error messages suggest to correct them.
+//! The owners and permissions of files, and the shell commands that error messages suggest as a fix.
 
 use std::fs::File;
 use std::path::Path;
@@ -20,8 +20,8 @@ pub struct User(pub(super) system::UserId);
 pub struct Access {
     /// The user who owns the file.
     pub owner: User,
-    /// The Unix permission bits. On Windows, the bits for the group and those for others are the same, and
-    /// combine the rights of all other users.
+    /// The Unix permission bits. On Windows, the group bits equal the bits for others. Such a bit is set if
+    /// any other user has the corresponding right.
     pub mode: u32,
 }
 
@@ -77,8 +77,8 @@ pub fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
 /// Copies the owner, the group, and the read and write permissions of `source` to a new file. The owner can
 /// always read and write the new file.
 ///
-/// Returns false if this user isn't allowed to set that owner or group. On Windows, the file keeps the
-/// permissions that it has inherited.
+/// Returns false if the current user isn't allowed to set that owner or group. On Windows, this does nothing
+/// and returns true, so the file keeps the permissions that it has inherited.
 #[cfg_attr(windows, allow(unused_variables))]
 pub fn copy_access(source: &Path, file: &File) -> io::Result<bool> {
     #[cfg(unix)]
@@ -87,7 +87,7 @@ pub fn copy_access(source: &Path, file: &File) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Returns whether this user may create entries in a directory.
+/// Returns whether the current user may create entries in a directory.
 pub fn is_writable(directory: &Path) -> bool {
     system::is_writable(directory)
 }
@@ -98,8 +98,8 @@ pub fn describe_mode(mode: u32) -> String {
     system::describe_mode(mode)
 }
 
-/// Returns a shell command that restricts files or directories to `mode`. The mode must allow other users
-/// neither to read nor to write.
+/// Returns a shell command that restricts files or directories to `mode`. The mode must not let other users
+/// read or write, because the command for Windows revokes all their access.
 pub fn command_to_restrict(paths: &[impl AsRef<Path>], mode: u32) -> String {
     system::command_to_restrict(&paths.iter().map(AsRef::as_ref).collect::<Vec<_>>(), mode)
 }

@@ -1,7 +1,7 @@
-//! Makes files durable, unless they are temporary.
+//! Flushes files to disk, except in the directories for which flushing has been turned off.
 //!
-//! Each function takes the file's path, which determines whether the flush is skipped. A process that works
-//! in a temporary directory therefore still flushes the files that it writes elsewhere.
+//! Each function takes the file's path, which determines whether the flush is skipped. A process that turns
+//! flushing off for a temporary directory therefore still flushes the files that it writes elsewhere.
 
 use std::fs::File;
 use std::io;
@@ -10,12 +10,15 @@ use std::sync::{PoisonError, RwLock};
 
 use super::system;
 
-/// The directories in which nothing is flushed. The empty path matches every file.
+/// As an entry of [`UNFLUSHED_DIRECTORIES`], the empty path matches every file.
+const EVERYWHERE: &str = "";
+
+/// The directories in which nothing is flushed.
 static UNFLUSHED_DIRECTORIES: RwLock<Vec<PathBuf>> = RwLock::new(Vec::new());
 
 /// Turns off all flushes in this process.
 pub fn skip_flushes() {
-    skip_flushes_in(Path::new(""));
+    skip_flushes_in(Path::new(EVERYWHERE));
 }
 
 /// Turns off this process's flushes for a directory and everything in it. Data written there still survives a
@@ -29,7 +32,7 @@ pub fn skip_flushes_in(directory: &Path) {
     }
 }
 
-/// Returns whether this process flushes the file or directory at `path`.
+/// Returns whether flushing is enabled for the file or directory at `path`.
 pub fn is_flushed(path: &Path) -> bool {
     let directories = UNFLUSHED_DIRECTORIES.read().unwrap_or_else(PoisonError::into_inner);
     !directories.iter().any(|directory| contains(directory, path))
@@ -37,14 +40,14 @@ pub fn is_flushed(path: &Path) -> bool {
 
 /// Returns whether `path` is lexically inside `directory`, with no `..` that could lead out of it.
 fn contains(directory: &Path, path: &Path) -> bool {
-    if directory.as_os_str().is_empty() {
+    if directory.as_os_str() == EVERYWHERE {
         return true;
     }
     let Ok(relative) = path.strip_prefix(directory) else { return false };
     relative.components().all(|component| component != Component::ParentDir)
 }
 
-/// Makes the content of the open file at `path` durable.
+/// Makes the content of `file` durable. `path` only determines whether the flush is skipped.
 pub fn flush(file: &File, path: &Path) -> io::Result<()> {
     if is_flushed(path) { file.sync_all() } else { Ok(()) }
 }
@@ -66,6 +69,7 @@ pub fn flush_directory(path: &Path) -> io::Result<()> {
 
 /// Makes the creation, renaming or deletion of `path` durable, by flushing its parent directory.
 pub fn flush_parent(path: &Path) -> io::Result<()> {
+    // The parent of a bare file name is the empty path, which can't be opened, so `.` is used instead.
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     flush_directory(parent.unwrap_or(Path::new(".")))
 }

@@ -27,8 +27,8 @@ mod linux {
             return Ok(false);
         }
 
-        // The kubelet sets this variable in every container. A pod's group IDs are unrelated to the group
-        // names in the container image, so the names can't be checked.
+        // Under Kubernetes, which sets this variable in every container, the group is assumed to be private.
+        // The name check below can't work, because a pod's group IDs are unrelated to the names in its image.
         if env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
             return Ok(true);
         }
@@ -37,8 +37,8 @@ mod linux {
         let user = User::from_uid(geteuid())?;
         Ok(match Group::from_gid(gid)? {
             Some(group) => user.is_some_and(|user| is_private_to(&user.name, &group.name, &group.mem)),
-            // A container runtime adds groups without a name, which are private. As the user's primary group,
-            // though, a nameless group could be shared with other accounts.
+            // A group without a name is assumed to be a private one that a container runtime has added. The
+            // exception is the user's primary group, which other accounts could share.
             None => user.is_none_or(|user| user.gid != gid),
         })
     }

@@ -32,10 +32,10 @@ pub fn is_locked(path: &Path) -> bool {
 }
 
 /// Returns the ID of the process that holds the exclusive lock on a file. Returns `None` if the file isn't
-/// locked, or if the holder is in another container.
+/// locked, or if the holder is in another container, where its ID isn't visible.
 ///
-/// Linux reports the holder itself. On other systems, the holder must have written its ID to the file as the
-/// only line.
+/// Linux lists the holder in `/proc/locks`. In portable mode, the holder must have written its ID to the file
+/// as the only line.
 pub fn lock_holder(path: &Path) -> Option<u32> {
     #[cfg(target_os = "linux")]
     if !crate::is_portable() {
@@ -46,7 +46,7 @@ pub fn lock_holder(path: &Path) -> Option<u32> {
         return None;
     }
     let content = fs::read_to_string(path).ok()?;
-    // Without the line feed, the holder may not have finished writing its ID.
+    // The line feed is required, because without it the holder may not have finished writing its ID.
     content.strip_suffix('\n')?.parse().ok()
 }
 

@@ -36,8 +36,8 @@ use self::unix as system;
 #[cfg(windows)]
 use self::windows as system;
 
-/// The minimum number of free inodes for a file system to count as having free space.
-const MIN_FREE_FILES: u64 = 16;
+/// The number of free inodes below which a file system counts as full.
+const MIN_FREE_INODES: u64 = 16;
 
 /// What [`create`] does if the file already exists. An existing file always keeps its mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +51,13 @@ pub enum IfExists {
     /// Keeps the content. Every write goes to the end of the file, whether the file is new or not, and only
     /// [`truncate`] can shorten the file.
     Append,
+}
+
+/// How [`create`] and [`create_readable`] open their file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OpenMode {
+    WriteOnly,
+    ReadWrite,
 }
 
 /// The pair of numbers that distinguishes a file from all other existing files on this machine.
@@ -87,30 +94,30 @@ pub struct Stamp {
 pub struct Space {
     /// The total size in bytes.
     pub size: u64,
-    /// The number of bytes that this user can still write.
+    /// The number of bytes that the current user can still write.
     pub free: u64,
-    /// The number of files that this user can still create, if the file system has a limit.
+    /// The number of files that the current user can still create, if the file system has a limit.
     free_files: Option<u64>,
 }
 
 impl Space {
     /// Returns the free space in bytes, or 0 if the file system has almost run out of inodes.
     pub fn free_for_new_files(self) -> u64 {
-        if self.free_files.is_none_or(|files| files >= MIN_FREE_FILES) { self.free } else { 0 }
+        if self.free_files.is_none_or(|count| count >= MIN_FREE_INODES) { self.free } else { 0 }
     }
 }
 
 /// Opens a file for writing, and creates it if necessary.
 ///
 /// A new file never has more permissions than `mode`, not even briefly. The umask can remove permissions. On
-/// Windows, a file that other users may read inherits its directory's access control list instead.
+/// Windows, if `mode` lets other users read, the file inherits its directory's access control list instead.
 pub fn create(path: &Path, mode: u32, if_exists: IfExists) -> io::Result<File> {
-    system::create(path, mode, if_exists, false)
+    system::create(path, mode, if_exists, OpenMode::WriteOnly)
 }
 
 /// Like [`create`], but opens the file for reading as well.
 pub fn create_readable(path: &Path, mode: u32, if_exists: IfExists) -> io::Result<File> {
-    system::create(path, mode, if_exists, true)
+    system::create(path, mode, if_exists, OpenMode::ReadWrite)
 }
 
 /// Reads a whole file of at most `limit_mib` MiB.
@@ -125,11 +132,12 @@ pub fn read_at_most(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
         return Err(too_long_error(limit_mib));
     }
 
-    // With this capacity, the buffer for a regular file is never reallocated, which would leave a copy of a
-    // secret in freed memory.
+    // Reserving the whole capacity now keeps the buffer for a regular file from being reallocated. A
+    // reallocation would leave a copy of the content, which may be secret, in freed memory.
     let mut content = Vec::new();
     content.try_reserve_exact(usize::try_from(len + 1).unwrap_or(usize::MAX))?;
 
+    // One byte beyond the limit is read, to detect input that is too long.
     file.take(limit + 1).read_to_end(&mut content)?;
     if content.len() as u64 > limit {
         return Err(too_long_error(limit_mib));
@@ -167,6 +175,7 @@ pub fn create_directories(path: &Path, mode: u32) -> io::Result<()> {
         result = create_directories(parent, mode).and_then(|()| create_directory(path, mode));
     }
 
+    // The creation also fails for a directory that already exists, which isn't an error here.
     match result {
         Err(_) if path.is_dir() => Ok(()),
         result => result,
@@ -179,8 +188,8 @@ pub fn create_link(target: &Path, link: &Path) -> io::Result<()> {
     system::create_link(target, link)
 }
 
-/// Creates an anonymous file in memory, and a symbolic link at `link` that leads to the file as long as it's
-/// open. Returns `None` if the system doesn't support that.
+/// Creates an anonymous file in memory, and a symbolic link to it at `link`. The link works in this process
+/// as long as the file is open. Returns `None` if the system doesn't support that.
 pub fn create_in_memory(name: &str, link: &Path) -> Option<File> {
     system::create_in_memory(name, link)
 }
@@ -191,13 +200,14 @@ pub fn create_in_memory(name: &str, link: &Path) -> Option<File> {
 /// see either the old or the new content, even after a power failure.
 pub fn replace(path: &Path, draft: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     if let Err(error) = write_draft(path, draft, content, mode).and_then(|()| move_draft(draft, path)) {
-        // On a full disk the draft would take space that other files need.
+        // The draft is removed, because on a full disk it would take space that other files need.
         let _ = fs::remove_file(draft);
         return Err(error);
     }
     flush_parent(path)
 }
 
+/// Writes and flushes `draft`. The final `path` determines whether the flush is skipped.
 fn write_draft(path: &Path, draft: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let mut file = create(draft, PRIVATE, IfExists::Truncate)?;
     system::set_mode_of(&file, draft, mode)?;
@@ -206,8 +216,8 @@ fn write_draft(path: &Path, draft: &Path, content: &[u8], mode: u32) -> io::Resu
 }
 
 fn move_draft(draft: &Path, path: &Path) -> io::Result<()> {
-    // ext4 writes a file to disk when the file is renamed over another one. Where flushes are turned off,
-    // exchanging the two names avoids that write.
+    // ext4 writes a file to disk when the file is renamed over another one. If flushing is turned off, that
+    // write is avoided by exchanging the two names, and then deleting the old content, now named `draft`.
     #[cfg(target_os = "linux")]
     if !is_flushed(path) && system::linux::exchange_files(draft, path) {
         return fs::remove_file(draft);
@@ -231,10 +241,10 @@ pub fn remove_tree(path: &Path) -> io::Result<()> {
     system::remove_tree(path)
 }
 
-/// Deletes a directory recursively, although this process keeps files in it open until it exits.
+/// Deletes a directory recursively, even if this process keeps files in it open until it exits.
 ///
-/// On Windows without POSIX delete semantics, which NTFS has since Windows 10, the files disappear only when
-/// the process exits, and the empty directories remain.
+/// NTFS has had POSIX delete semantics since Windows 10. On Windows without them, the open files disappear
+/// only when the process exits, and their empty directories remain.
 pub fn remove_tree_in_use(path: &Path) -> io::Result<()> {
     system::remove_tree_in_use(path)
 }
@@ -322,9 +332,10 @@ pub fn space(path: &Path) -> io::Result<Space> {
 /// Returns the absolute path of an existing file, with symbolic links resolved. On Windows, the result has
 /// the prefix `\\?\` only if necessary, because not all programs accept the prefix.
 ///
-/// The libraries must call this instead of [`fs::canonicalize`], which frees memory that the C library has
-/// allocated. If an application has its own `malloc` and loads a library with `RTLD_DEEPBIND`, the C library
-/// allocates with the application's function, but the loaded library frees with the C library's.
+/// Code in a shared library must call this instead of [`fs::canonicalize`], which frees memory that the C
+/// library has allocated. That breaks if an application has its own `malloc` and loads the shared library
+/// with `RTLD_DEEPBIND`: the application's `malloc` allocates the memory, but the C library's `free` frees
+/// it.
 pub fn canonical(path: &Path) -> io::Result<PathBuf> {
     system::canonical(path)
 }

@@ -16,7 +16,7 @@ pub(super) fn move_directory(from: &Path, to: &Path) -> io::Result<()> {
     name.push(to.file_name().ok_or(io::ErrorKind::InvalidInput)?);
     let draft = to.with_file_name(name);
 
-    // A crash during an earlier move may have left a draft behind.
+    // Remove any draft that a crash during an earlier move has left behind.
     let _ = fs::remove_dir_all(&draft);
     if let Err(error) = link_tree(from, &draft).and_then(|()| fs::rename(&draft, to)) {
         let _ = fs::remove_dir_all(&draft);
@@ -30,7 +30,7 @@ pub(super) fn move_directory(from: &Path, to: &Path) -> io::Result<()> {
 /// Recreates the tree `from` at `to`, with a hard link for each file.
 ///
 /// Unlike copies, hard links preserve owners and timestamps, and open descriptors keep referring to the same
-/// file. Like a rename, linking fails across file systems, so no key leaves its volume.
+/// file. Like a rename, linking fails across file systems, so a key file is never copied to another volume.
 fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
     create_directory(to, PRIVATE_DIRECTORY)?;
 

@@ -1,9 +1,10 @@
 //! Deletes a small directory tree without waiting for the disk once per directory.
 //!
-//! ext4 without a journal, mounted with `discard`, sends the disk a discard request for each block that it
-//! frees, and waits for the response. Every directory occupies a block. The blocks of an open file or
-//! directory are freed only when it's closed, so this module opens the entries before they are deleted, and
-//! closes them in several threads afterwards.
+//! When ext4 has no journal and is mounted with `discard`, it sends the disk a discard request for each block
+//! that it frees, and waits for the response. Every directory occupies a block, so these waits add up.
+//!
+//! The blocks of an open file or directory are freed only when it's closed. This module therefore opens the
+//! entries before they are deleted, and afterwards closes them in several threads, so that the waits overlap.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -12,7 +13,8 @@ use std::thread;
 
 use super::system;
 
-/// The maximum number of files and directories that are held open. The deletion frees the rest one by one.
+/// The maximum number of files and directories that are held open. Further entries are freed one by one, as
+/// they are deleted.
 const MAX_HELD: usize = 128;
 /// The number of threads that close files in addition to the caller. More threads aren't faster.
 const HELPER_THREADS: usize = 3;
@@ -31,7 +33,7 @@ pub fn remove_in_parallel<T>(path: &Path, remove: impl FnOnce(&Path) -> T) -> T 
 }
 
 /// Opens a file, or a directory and everything in it, and adds the handles to `held`. Doesn't follow symbolic
-/// links.
+/// links. An entry that can't be opened is skipped, which only makes its deletion slower.
 fn hold_tree(path: &Path, held: &mut Vec<File>) {
     let Some(file) = system::hold(path) else { return };
     let is_directory = file.metadata().is_ok_and(|metadata| metadata.is_dir());

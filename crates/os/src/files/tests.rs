@@ -121,7 +121,7 @@ fn reserved_space_leaves_the_length_unchanged() {
 #[test]
 fn space_without_room_for_files_counts_as_full() {
     let with = |free_files| Space { size: 9, free: 7, free_files }.free_for_new_files();
-    assert_eq!([None, Some(MIN_FREE_FILES), Some(MIN_FREE_FILES - 1)].map(with), [7, 7, 0]);
+    assert_eq!([None, Some(MIN_FREE_INODES), Some(MIN_FREE_INODES - 1)].map(with), [7, 7, 0]);
 }
 
 #[test]

@@ -14,7 +14,7 @@ use rustix::io::Errno;
 use rustix::process::geteuid;
 
 use super::lock::LockMode;
-use super::{Access, Identity, IfExists, PRIVATE, Space, Stamp, Status, User};
+use super::{Access, Identity, IfExists, OpenMode, PRIVATE, Space, Stamp, Status, User};
 use crate::terminal::quoted_path;
 
 pub(super) type UserId = u32;
@@ -23,9 +23,9 @@ pub(super) const USER_NAME_PREFIX: &str = "the user with id";
 pub(super) const DEVICE_ERRORS: [i32; 1] = [Errno::IO.raw_os_error()];
 pub(super) const ACCESS_DENIED: i32 = Errno::ACCESS.raw_os_error();
 
-pub(super) fn create(path: &Path, mode: u32, if_exists: IfExists, is_readable: bool) -> io::Result<File> {
+pub(super) fn create(path: &Path, mode: u32, if_exists: IfExists, open_mode: OpenMode) -> io::Result<File> {
     File::options()
-        .read(is_readable)
+        .read(open_mode == OpenMode::ReadWrite)
         .write(true)
         .create(true)
         .create_new(if_exists == IfExists::Fail)
@@ -54,7 +54,7 @@ pub(super) fn create_in_memory(name: &str, link: &Path) -> Option<File> {
 
 pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     match fs::rename(from, to) {
-        // overlayfs reports this error for a directory in a lower layer.
+        // overlayfs can't rename a directory in a lower layer, so the directory is rebuilt at `to` instead.
         Err(error)
             if error.kind() == io::ErrorKind::CrossesDevices && from.is_dir() && !from.is_symlink() =>
         {
@@ -118,7 +118,8 @@ pub(super) fn truncate(file: &File, len: u64) -> io::Result<()> {
     file.set_len(len)
 }
 
-/// Reserves disk space with `fallocate`. Returns `None` on systems that have no such call.
+/// Reserves disk space with `fallocate`, and returns whether the file system supports that. Returns `None` in
+/// portable mode, which has no such call.
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 pub(super) fn allocate(file: &File, offset: u64, len: u64) -> Option<io::Result<bool>> {
     #[cfg(target_os = "linux")]
@@ -174,6 +175,7 @@ pub(super) fn canonical(path: &Path) -> io::Result<PathBuf> {
     Ok(OsStr::from_bytes(resolved.to_bytes()).into())
 }
 
+/// Returns whether the lock was acquired.
 pub(super) fn lock(file: &File, mode: LockMode) -> io::Result<bool> {
     let operation = match mode {
         LockMode::Exclusive => FlockOperation::LockExclusive,
@@ -226,7 +228,7 @@ pub(super) fn copy_access(source: &Path, file: &File) -> io::Result<bool> {
 
     let mut mode = source.mode();
     if !has_same_group {
-        // A different group gets only the permissions that all other users have.
+        // The file has a different group than `source`, so that group gets only the permissions of others.
         mode = (mode & 0o707) | ((mode & 0o7) << 3);
     }
     file.set_permissions(Permissions::from_mode((mode & 0o066) | PRIVATE))?;
@@ -243,15 +245,15 @@ pub(super) fn describe_mode(mode: u32) -> String {
 }
 
 pub(super) fn command_to_restrict(paths: &[&Path], mode: u32) -> String {
-    format!("chmod {mode:o}{}", arguments(paths))
+    format!("chmod {mode:o}{}", shell_arguments(paths))
 }
 
 pub(super) fn command_to_take_ownership(paths: &[&Path]) -> String {
-    format!("chown {}{} && {}", current_user(), arguments(paths), command_to_restrict(paths, PRIVATE))
+    format!("chown {}{} && {}", current_user(), shell_arguments(paths), command_to_restrict(paths, PRIVATE))
 }
 
 /// Formats paths as shell arguments, each with a leading space.
-fn arguments(paths: &[&Path]) -> String {
+fn shell_arguments(paths: &[&Path]) -> String {
     paths.iter().map(|path| format!(" {}", quoted_path(path))).collect()
 }
 
@@ -284,7 +286,7 @@ pub(super) mod linux {
         let memory = memfd_create(name, MemfdFlags::CLOEXEC).ok()?;
         let path = format!("/proc/self/fd/{}", memory.as_raw_fd());
 
-        // The link would lead nowhere in a sandbox without `/proc`.
+        // Check that the path can be opened, because the link would dangle in a sandbox without `/proc`.
         File::options().write(true).open(&path).ok()?;
         symlink(&path, link).ok()?;
         Some(memory.into())
@@ -303,6 +305,8 @@ pub(super) mod linux {
         let file_id =
             format!("{:02x}:{:02x}:{}", major(metadata.dev()), minor(metadata.dev()), metadata.ino());
 
+        // A line looks like `1: FLOCK ADVISORY WRITE 1234 08:01:5678 0 EOF`, with the holder's process ID
+        // followed by the file's `major:minor:inode`.
         let locks = fs::read_to_string(LOCKS).ok()?;
         locks.lines().find_map(|line| match line.split_ascii_whitespace().collect::<Vec<_>>()[..] {
             [_, "FLOCK", _, "WRITE", pid, locked_id, ..] if locked_id == file_id => pid.parse().ok(),

@@ -1,8 +1,10 @@
 //! Starts a daemon from a library that runs inside an application.
 //!
-//! Neither the application nor a script that runs it must notice the daemon. So the daemon inherits no
-//! environment variable, descriptor or terminal, and doesn't remain a child of the application. The library
-//! calls [`spawn`], and the daemon calls [`detach`] and then [`report`].
+//! The daemon must be invisible to the application, and to a script that runs the application. So the daemon
+//! inherits no environment variable, descriptor or terminal, and doesn't remain a child of the application.
+//!
+//! The library calls [`spawn`]. The daemon calls [`detach`], starts up, and then calls [`report`] with a
+//! *status line*, which says whether the startup has succeeded. [`spawn`] returns that line.
 
 #![allow(unsafe_code)]
 
@@ -22,8 +24,8 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 use crate::application::path_from_bytes;
 use crate::library::loaded_path_and_base;
 
-/// The maximum length of a line from [`report`], in bytes.
-const MAX_REPORT_LEN: u64 = 8192;
+/// The maximum length of a status line in bytes.
+const MAX_STATUS_LINE_LEN: u64 = 8192;
 /// The descriptors that [`detach`] examines if `/proc` isn't available to list the open ones.
 const FALLBACK_DESCRIPTORS: std::ops::Range<i32> = 0..1024;
 
@@ -31,7 +33,8 @@ const FALLBACK_DESCRIPTORS: std::ops::Range<i32> = 0..1024;
 pub fn library_path() -> Option<PathBuf> {
     let (path, base) = loaded_path_and_base()?;
 
-    // The application may have changed its working directory since it loaded the library.
+    // A relative path is unreliable, because the application may have changed its working directory since it
+    // loaded the library. The kernel's list of mappings has the absolute path.
     if path.is_relative()
         && let Some(mapped) = file_mapped_at(base)
     {
@@ -46,46 +49,50 @@ fn file_mapped_at(address: usize) -> Option<PathBuf> {
     let prefix = format!("{address:08x}-");
     let line = maps.split(|byte| *byte == b'\n').find(|line| line.starts_with(prefix.as_bytes()))?;
 
+    // The path is the last field of the line, and no earlier field contains a slash.
     let path_start = line.iter().position(|byte| *byte == b'/')?;
     path_from_bytes(&line[path_start..]).map(Path::to_owned)
 }
 
-/// Runs a program that calls [`detach`], and returns the line that the program passes to [`report`]. If the
-/// program exits without a report, returns its standard error instead, or `None` if that is empty too.
+/// Runs a program that calls [`detach`], and returns the status line that the program passes to [`report`].
+/// If the program exits without one, returns its standard error instead, or `None` if that is empty too.
 ///
 /// # Errors
 ///
-/// Returns the errors of `posix_spawn(3)`, and `TimedOut` if no report arrives within `timeout`.
+/// Returns the errors of `posix_spawn(3)`, and `TimedOut` if no status line arrives within `timeout`.
 pub fn spawn(program: &Path, arguments: &[&OsStr], timeout: Duration) -> io::Result<Option<String>> {
-    let (report_reader, report_writer) = UnixStream::pair()?;
-    report_reader.set_read_timeout(Some(timeout))?;
+    let (status_reader, status_writer) = UnixStream::pair()?;
+    status_reader.set_read_timeout(Some(timeout))?;
 
-    // Standard error is kept apart from the report, because tools such as Valgrind write to it in every
-    // process.
+    // Standard error gets a socket of its own. Tools such as Valgrind write to standard error in every
+    // process, and on a shared socket their output would be mistaken for the status line.
     let (stderr_reader, stderr_writer) = UnixStream::pair()?;
     stderr_reader.set_nonblocking(true)?;
     stderr_writer.set_nonblocking(true)?;
 
-    // With these settings the standard library uses `posix_spawn`, which runs no fork handlers.
+    // With these settings the standard library uses `posix_spawn`, so the application's fork handlers don't
+    // run.
     let mut child = Command::new(program)
         .args(arguments)
         .env_clear()
         .stdin(Stdio::null())
-        .stdout(OwnedFd::from(report_writer))
+        .stdout(OwnedFd::from(status_writer))
         .stderr(OwnedFd::from(stderr_writer))
         .spawn()?;
 
     let mut line = Vec::new();
-    let read_result = BufReader::new(report_reader.take(MAX_REPORT_LEN)).read_until(b'\n', &mut line);
+    let read_result = BufReader::new(status_reader.take(MAX_STATUS_LINE_LEN)).read_until(b'\n', &mut line);
     if read_result.is_err() && matches!(child.try_wait(), Ok(None)) {
         let _ = child.kill();
     }
-    // Waiting fails harmlessly if the application ignores SIGCHLD, or reaps all its children itself.
+    // Reap the child, which exits in `detach`. This fails harmlessly if the application ignores SIGCHLD, or
+    // reaps all its children itself.
     let _ = child.wait();
 
     if line.is_empty() {
-        // If the dynamic loader couldn't start the program, its message has already arrived.
-        let _ = stderr_reader.take(MAX_REPORT_LEN).read_to_end(&mut line);
+        // Without a status line, standard error may explain the failure. There is no need to wait: if the
+        // dynamic loader couldn't start the program, its message has already arrived.
+        let _ = stderr_reader.take(MAX_STATUS_LINE_LEN).read_to_end(&mut line);
     }
 
     let text = String::from_utf8_lossy(&line).trim_end().replace(char::is_control, " ");
@@ -160,16 +167,17 @@ pub fn supervise(clean_up: impl FnOnce()) -> io::Result<()> {
     let Some(child) = fork()? else { return Ok(()) };
 
     discard_output();
-    // If SIGCHLD is ignored, `waitpid` fails, but not before the child has exited.
+    // The result is ignored. `waitpid` fails if SIGCHLD is ignored, but even then it first waits for the
+    // child to exit.
     let _ = retry_on_intr(|| waitpid(Some(child), WaitOptions::empty()));
 
     clean_up();
     std::process::exit(0)
 }
 
-/// Sends a line to the caller of [`spawn`], and discards all later output of this process.
+/// Sends the status line to the caller of [`spawn`], and discards all later output of this process.
 pub fn report(line: &str) {
-    // The write fails if the application has already exited.
+    // The write fails if the application has already exited, in which case the line isn't needed.
     let _ = writeln!(io::stdout(), "{}", line.replace(char::is_control, " "));
     discard_output();
 }

@@ -25,5 +25,5 @@ pub fn supervise(_: impl FnOnce()) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Does nothing, because [`spawn`] never waits for a report on this system.
+/// Does nothing, because no caller of [`spawn`] waits for the daemon's status line on this system.
 pub const fn report(_: &str) {}

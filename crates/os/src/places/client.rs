@@ -18,7 +18,7 @@ macro_rules! cloudhsm_file {
 
 /// The configuration file of AWS CloudHSM's PKCS#11 library.
 pub const CLOUDHSM_FILE: &str = cloudhsm_file!("cloudhsm-pkcs11.cfg");
-/// The configuration file of AWS CloudHSM's command, cloudhsm-cli.
+/// The configuration file of AWS CloudHSM's command-line tool, `cloudhsm-cli`.
 pub const CLOUDHSM_CLI_FILE: &str = cloudhsm_file!("cloudhsm-cli.cfg");
 /// The configuration file of AWS CloudHSM's OpenSSL engine.
 pub const CLOUDHSM_ENGINE_FILE: &str = cloudhsm_file!("cloudhsm-dyn.cfg");
@@ -31,13 +31,13 @@ pub const CLOUDHSM_KSP_FILE: &str = cloudhsm_file!("cloudhsm-ksp.cfg");
 /// The certificates that come with AWS CloudHSM's client.
 pub const CLOUDHSM_CERTIFICATES: [&str; 2] = [cloudhsm_file!("ssl-client.crt"), cloudhsm_file!("client.crt")];
 
-/// Strongroom's system-wide directories. Windows has none, because any user could create such a directory
-/// there.
+/// Strongroom's system-wide configuration and data directories. Windows has none, because any user could
+/// create such a directory and put a configuration into it.
 pub const SYSTEM_DIRECTORIES: &[&str] =
     if cfg!(windows) { &[] } else { &["/etc/strongroom", "/var/lib/strongroom"] };
 
-/// Returns Strongroom's per-user directories: the configuration directory, then the default home directory.
-/// `variable` looks up an environment variable that contains a path.
+/// Returns Strongroom's per-user directories: first the configuration directory, then the default for the
+/// daemon's home directory. `variable` looks up an environment variable that contains a path.
 pub fn user_directories(variable: impl Fn(&str) -> Option<PathBuf>) -> Vec<PathBuf> {
     let xdg_directory = |name, default| variable(name).or_else(|| Some(variable("HOME")?.join(default)));
 

@@ -18,15 +18,15 @@ use self::windows as system;
 
 /// The environment variable that names the directory for temporary files.
 pub const TEMPORARY_VARIABLE: &str = system::TEMPORARY_VARIABLE;
-/// The file with the system's trusted CAs, on systems where Strongroom must read the file itself. On macOS,
-/// querying the system's trust store would require Apple's SDK for linking.
+/// The file with the system's trusted CAs, on systems where Strongroom must read the file itself. That is the
+/// case on macOS, because code that queries the system's trust store can only be linked with Apple's SDK.
 pub const SYSTEM_CA_FILE: Option<&str> =
     if cfg!(target_os = "macos") { Some("/etc/ssl/cert.pem") } else { None };
-/// A directory in memory in which all users can create files on Linux.
+/// On Linux, a memory-backed directory in which all users can create files.
 pub const SHARED_MEMORY: &str = "/dev/shm";
 
-/// Returns the default home directory: `/var/lib/strongroom` for root, and otherwise `strongroom` in
-/// `$XDG_DATA_HOME` or `~/.local/share`. On Windows it's `strongroom` in `%LOCALAPPDATA%`.
+/// Returns the default for the daemon's home directory: `/var/lib/strongroom` for root, and otherwise
+/// `strongroom` in `$XDG_DATA_HOME` or `~/.local/share`. On Windows it's `strongroom` in `%LOCALAPPDATA%`.
 pub fn default_home() -> PathBuf {
     system::data_directory().join("strongroom")
 }
@@ -42,8 +42,8 @@ pub fn cloudhsm_logs() -> PathBuf {
     system::cloudhsm_logs()
 }
 
-/// Returns the path of the user's own SoftHSM configuration, and the system-wide paths that common builds of
-/// SoftHSM use. There is at least one system-wide path.
+/// Returns where SoftHSM looks for its configuration: the path of the user's own file, and the system-wide
+/// paths that common builds of SoftHSM use. There is at least one system-wide path.
 pub fn softhsm_configs() -> (Option<PathBuf>, Vec<PathBuf>) {
     system::softhsm_configs()
 }

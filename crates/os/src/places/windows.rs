@@ -12,8 +12,8 @@ pub(super) fn data_directory() -> PathBuf {
 }
 
 pub(super) fn state_directory() -> Option<PathBuf> {
-    // The name `strongroom` is taken by the default home directory, which only a daemon or `strongroom up`
-    // should create.
+    // This can't be `strongroom`, as on Unix. In this directory that name belongs to the default home
+    // directory, which only a daemon or `strongroom up` should create.
     Some(local_data()?.join("strongroom-state"))
 }
 
@@ -27,8 +27,8 @@ pub(super) fn softhsm_configs() -> (Option<PathBuf>, Vec<PathBuf>) {
     (user_config, vec![system_config])
 }
 
-/// Returns the user's directory for data that stays on this machine. There is a fallback because test runners
-/// such as tox remove `LOCALAPPDATA` from the environment.
+/// Returns the user's directory for non-roaming data. There is a fallback because test runners such as tox
+/// remove `LOCALAPPDATA` from the environment.
 fn local_data() -> Option<PathBuf> {
     path_variable("LOCALAPPDATA").or_else(|| Some(env::home_dir()?.join(r"AppData\Local")))
 }

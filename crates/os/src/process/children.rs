@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use super::system;
 
-/// The offset that a shell adds to a signal's number to form the exit code of a command that the signal
-/// killed.
+/// When a signal kills a command, a shell reports the signal's number plus this offset as the exit code.
 pub const SIGNAL_EXIT_OFFSET: u8 = 128;
 
 /// A child process that runs in the foreground on behalf of this process.
@@ -39,15 +38,15 @@ impl Foreground {
     /// Starts a program as a shell would, so scripts without `#!` and Windows batch files work too. `prepare`
     /// adds the arguments and environment variables.
     ///
-    /// `watcher` is the standard input of a watchdog process. It receives a line with the program's process
-    /// ID, so that the watchdog can stop the program if this process is killed. The program runs even if the
-    /// watchdog has exited.
+    /// `watchdog` is the standard input of a process that stops the program if this process is killed. The
+    /// watchdog receives a line with the program's process ID. The program runs even if the watchdog has
+    /// exited.
     pub fn spawn(
         program: &OsStr,
-        watcher: Option<&ChildStdin>,
+        watchdog: Option<&ChildStdin>,
         prepare: impl Fn(&mut Command) -> &mut Command,
     ) -> io::Result<Self> {
-        system::Foreground::spawn(program, watcher, prepare).map(Self)
+        system::Foreground::spawn(program, watchdog, prepare).map(Self)
     }
 
     /// Waits for the program to exit, and returns the exit code as a shell reports it. Codes above 255 become

@@ -13,7 +13,7 @@ pub enum LockMemoryError {
     /// The process can't lift its limit on locked memory (`RLIMIT_MEMLOCK`). With all memory locked,
     /// allocations beyond that limit would fail.
     Limited,
-    /// The call of `mlockall` failed.
+    /// `mlockall` failed.
     Refused(io::Error),
 }
 
@@ -40,7 +40,7 @@ pub fn lock_memory() -> Result<(), LockMemoryError> {
 }
 
 /// Raises the limit on open files as far as an unprivileged process can. On failure, returns the limit that
-/// remains in effect together with the error.
+/// remains in effect (`None` means unlimited), together with the error.
 pub fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)> {
     system::raise_limit_of_open_files()
 }
@@ -51,13 +51,13 @@ pub fn leave_terminal() {
     system::leave_terminal();
 }
 
-/// Returns the path of the running executable, beside which the other installed files are found.
+/// Returns the path of the running executable, from which callers locate the other installed files.
 ///
 /// If the program was started through a symbolic link, the link is resolved. `current_exe` does that only on
 /// Linux.
 pub fn own_program() -> io::Result<PathBuf> {
     let executable = std::env::current_exe()?;
-    // Resolving fails if an upgrade has removed the file.
+    // Resolving fails if an upgrade has removed the file. The unresolved path is returned in that case.
     Ok(crate::files::canonical(&executable).unwrap_or(executable))
 }
 

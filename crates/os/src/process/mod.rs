@@ -34,8 +34,8 @@ pub const KILL_COMMAND: &str = system::KILL_COMMAND;
 /// A reference to another process.
 ///
 /// On Windows and on Linux 5.3 or later, this holds a handle, which never refers to a later process that
-/// reuses the ID. On other systems it holds only the ID, so use it soon after the process was known to be
-/// running.
+/// reuses the ID. On other systems it holds only the ID. The ID can be reused once the process has exited, so
+/// don't keep the value for long.
 #[derive(Debug)]
 pub struct Process(system::Process);
 
@@ -55,8 +55,8 @@ impl Process {
         system::Process::open(id).map(Self)
     }
 
-    /// Sends the process `SIGTERM`. On Windows, which has no such request for a process without a window,
-    /// this kills the process.
+    /// Requests the process to exit, with `SIGTERM`. On Windows this kills the process, because there is no
+    /// such request for a process without a window.
     pub fn terminate(&self) -> io::Result<()> {
         self.0.terminate()
     }
@@ -68,8 +68,8 @@ impl Process {
 
     /// Waits up to `timeout` for the process to exit, and returns whether it has exited.
     ///
-    /// On systems without process handles, this waits only briefly, so call it in a loop. There, a process
-    /// also counts as running until its parent has reaped it.
+    /// On systems without process handles, this waits only briefly, so call it in a loop. On those systems, a
+    /// process also counts as running until its parent has reaped it.
     pub fn wait_at_most(&self, timeout: Duration) -> bool {
         self.0.wait_at_most(timeout)
     }

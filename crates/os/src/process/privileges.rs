@@ -1,12 +1,12 @@
-//! Drops the privileges of root, and regains them.
+//! Drops root's privileges, and regains them.
 
 use std::io;
 use std::path::Path;
 
 use super::system;
 
-/// Switches from root to the user and group that own a directory. Returns false without any change if the
-/// caller isn't root, if the directory belongs to root or doesn't exist, and on Windows.
+/// Switches from root to the user and group that own a directory, and returns true. Does nothing and returns
+/// false if the caller isn't root, if the directory belongs to root or doesn't exist, and on Windows.
 ///
 /// On Linux, the switch affects the calling thread and the threads that it starts, until [`become_root`] is
 /// called. On other systems it affects the whole process permanently. Programs that the thread runs never get

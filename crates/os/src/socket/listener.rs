@@ -1,4 +1,8 @@
 //! A listening socket, and the thread that accepts its connections.
+//!
+//! A *local address* is a path. On Linux it's a Unix socket. In portable mode it's a [`PortFile`], which
+//! contains a loopback port and two secrets. A client must then send one of the secrets in a [`Handshake`]
+//! before its connection is served.
 
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream};
@@ -21,8 +25,8 @@ use super::{Stream, Transport};
 #[cfg(target_os = "linux")]
 use crate::files::{Identity, status};
 
-/// The maximum number of local clients that haven't sent their secret yet. One more connection closes the
-/// oldest of them, which is unlikely to be a legitimate client, because those send their secret at once.
+/// The maximum number of local clients that haven't sent their secret yet. Beyond that, the oldest connection
+/// is closed. It's unlikely to be a legitimate client, which would have sent its secret at once.
 pub(super) const MAX_HANDSHAKES: usize = 128;
 /// How often the accepting thread checks in portable mode whether it must stop, in case [`Listener::wake`]
 /// fails.
@@ -33,7 +37,7 @@ const WAKE_TIMEOUT: Duration = Duration::from_millis(100);
 /// The users who may connect to a local address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// This user and the system's administrators.
+    /// The current user and the system's administrators.
     Owner,
     /// Every user who can reach the path. Portable mode treats this as [`Self::Owner`], because any user who
     /// can read a port file could also impersonate its server after a crash.
@@ -43,7 +47,7 @@ pub enum Access {
 /// A listening socket. Dropping the value closes the socket, and removes the file of a local address.
 pub struct Listener {
     socket: Socket,
-    stopped: AtomicBool,
+    is_stopped: AtomicBool,
 }
 
 enum Socket {
@@ -53,7 +57,8 @@ enum Socket {
     /// A blocking TCP socket.
     #[cfg(target_os = "linux")]
     Tcp(TcpListener),
-    /// A non-blocking TCP socket. For a local address, it has a port file and that file's path.
+    /// A non-blocking TCP socket, for portable mode. If it serves a local address, it comes with a port file
+    /// and that file's path.
     Portable(TcpListener, Option<(PathBuf, PortFile)>),
 }
 
@@ -112,7 +117,7 @@ impl Listener {
     }
 
     const fn new(socket: Socket) -> Self {
-        Self { socket, stopped: AtomicBool::new(false) }
+        Self { socket, is_stopped: AtomicBool::new(false) }
     }
 
     /// Starts a thread that passes each new connection to `serve`. The thread also passes on the errors of
@@ -137,13 +142,14 @@ impl Listener {
         let mut handshakes = VecDeque::new();
         loop {
             let result = self.accept(&mut handshakes);
-            if self.stopped.load(Ordering::Acquire) {
+            if self.is_stopped.load(Ordering::Acquire) {
                 return;
             }
 
             match result {
                 Ok(Some(stream)) => serve(Ok(stream)),
                 Ok(None) => {}
+                // The client gave up before it was accepted, which isn't the server's problem.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => serve(Err(error)),
             }
@@ -159,6 +165,7 @@ impl Listener {
             #[cfg(target_os = "linux")]
             Socket::Tcp(socket) => {
                 let (client, peer) = socket.accept()?;
+                // A connection whose socket can't be configured is dropped.
                 Ok(Stream::from_tcp(client, Transport::Tcp(peer)).ok())
             }
             Socket::Portable(socket, Some((_, port_file))) => accept_local(socket, port_file, handshakes),
@@ -177,6 +184,7 @@ impl Listener {
             #[cfg(target_os = "linux")]
             Socket::Tcp(socket) => _ = rustix::net::shutdown(socket, rustix::net::Shutdown::Both),
             Socket::Portable(socket, _) => {
+                // Outside Linux, a shutdown doesn't wake the thread, so connect to the socket instead.
                 let Ok(mut address) = socket.local_addr() else { return };
                 if address.ip().is_unspecified() {
                     address.set_ip(Ipv4Addr::LOCALHOST.into());
@@ -187,8 +195,8 @@ impl Listener {
     }
 
     fn remove_file(&self) {
-        // The file at the path may belong to another daemon, if a user has deleted the home directory and
-        // started a second daemon while this one was running.
+        // Only this listener's own file is removed. The path may belong to another daemon by now, if a user
+        // has deleted the directory and started a second daemon while this one was running.
         let own_path = match &self.socket {
             #[cfg(target_os = "linux")]
             Socket::Unix(_, path, identity) if status(path).is_ok_and(|file| file.identity == *identity) => {
@@ -217,7 +225,7 @@ impl Listening {
 impl Drop for Listening {
     fn drop(&mut self) {
         self.remove_file();
-        self.listener.stopped.store(true, Ordering::Release);
+        self.listener.is_stopped.store(true, Ordering::Release);
         self.listener.wake();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
@@ -279,8 +287,8 @@ fn try_accept(socket: &TcpListener, transport: fn(SocketAddr) -> Transport) -> i
         result => result?,
     };
 
-    // On Windows and macOS, the connection inherits the listener's non-blocking mode. Setting an option fails
-    // if the client has already reset the connection, which is then dropped.
+    // Blocking mode is set because, on Windows and macOS, the connection inherits the listener's non-blocking
+    // mode. Setting an option fails if the client has already reset the connection, which is then dropped.
     let stream = client.set_nonblocking(false).and_then(|()| Stream::from_tcp(client, transport(peer)));
     Ok(stream.ok().map(Stream::interruptible))
 }

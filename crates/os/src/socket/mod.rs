@@ -1,8 +1,9 @@
 //! Stream connections: TCP connections, and *local* connections, whose address is a path.
 //!
-//! On Linux, a local connection is a Unix socket. In portable mode it's a TCP connection over the loopback
-//! interface, and the path leads to a *port file* with the port and two secrets (`port_file.rs`). Either way,
-//! the file's permissions decide who may connect, and a missing file means that no server is listening.
+//! On Linux, a local connection is a Unix socket. In portable mode (macOS and Windows) it's a TCP connection
+//! over the loopback interface. The path then names a *port file*, which contains the port and two secrets
+//! (`port_file.rs`). Either way, the file's permissions decide who may connect, and a missing file means that
+//! no server is listening.
 
 mod listener;
 mod port_file;
@@ -48,8 +49,8 @@ pub fn is_absent(error: &io::Error) -> bool {
     error.raw_os_error().is_some() && matches!(error.kind(), NotFound | NotADirectory | ConnectionRefused)
 }
 
-/// An open directory, through which a process can reach the sockets in it after losing access to the
-/// directory's path.
+/// An open directory. A process can still reach the sockets in it after losing access to the directory's
+/// path.
 #[derive(Debug)]
 pub struct Directory {
     file: File,

@@ -1,11 +1,12 @@
-//! Port files: authenticated local connections over loopback TCP, which replace Unix sockets in portable
-//! mode.
+//! Port files: authenticated local connections over loopback TCP, which replace Unix sockets in portable mode
+//! (macOS and Windows).
 //!
 //! Any user can connect to a port, and can listen on the port once its server has been killed. The server
 //! therefore writes its port and two random secrets to a file that only the server's user can read. A client
-//! sends the client secret, and the server responds with the server secret. An impostor on a dead server's
-//! port learns only the client secret, which no server accepts any more, and can't respond with the server
-//! secret.
+//! sends the client secret, and the server responds with the server secret.
+//!
+//! An impostor on a dead server's port can't respond with the server secret. It learns only the client
+//! secret, which no server accepts any more.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -79,8 +80,8 @@ impl PortFile {
         Self::read(path).is_ok_and(|current| current.0[..].ct_eq(&self.0[..]).into())
     }
 
-    /// Returns whether the port file at `path` has been removed or replaced. Other errors, such as running
-    /// out of descriptors, prove neither, and yield false.
+    /// Returns whether the port file at `path` has been removed or replaced. Returns false if the file can't
+    /// be read for another reason, such as running out of descriptors.
     fn is_gone_from(&self, path: &Path) -> bool {
         match Self::read(path) {
             Ok(current) => current.0[..].ct_ne(&self.0[..]).into(),
@@ -139,7 +140,7 @@ pub(super) fn connect(path: &Path, timeout: Duration) -> io::Result<Stream> {
     let start = Instant::now();
     let file = PortFile::read(path).map_err(explain_permission_error)?;
 
-    // The standard library rejects a timeout of 0.
+    // The standard library rejects a timeout of 0, so the minimum is 1 ms.
     let connect_timeout = timeout.max(Duration::from_millis(1));
     let socket = open_tcp((Ipv4Addr::LOCALHOST, file.port()).into(), connect_timeout)?;
     let mut server = Handshake::new(Stream::from_tcp(socket, Transport::Loopback)?);
@@ -149,8 +150,8 @@ pub(super) fn connect(path: &Path, timeout: Duration) -> io::Result<Stream> {
         let remaining = timeout.saturating_sub(start.elapsed());
         match server.stream.wait_readable(Some(remaining.min(RECHECK_INTERVAL))) {
             Ok(()) => {}
-            // An unrelated program on a dead server's port may never respond. The next server removes or
-            // replaces the port file, which ends the wait.
+            // An unrelated program on a dead server's port may never respond. So stop waiting as soon as the
+            // next server has removed or replaced the port file.
             Err(_) if file.is_gone_from(path) => return Err(not_listening_error()),
             Err(error) if error.kind() == io::ErrorKind::TimedOut && remaining > RECHECK_INTERVAL => {}
             Err(error) => return Err(error),
@@ -170,7 +171,7 @@ fn corrupt_file_error() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
-/// Adds advice to the error that another user gets for a port file.
+/// Adds a hint if the error means that the port file belongs to another user.
 fn explain_permission_error(error: io::Error) -> io::Error {
     if error.kind() != io::ErrorKind::PermissionDenied {
         return error;

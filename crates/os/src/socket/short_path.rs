@@ -16,14 +16,15 @@ use crate::descriptor::move_above_stdio;
 /// The maximum length of the path in a socket address. `sun_path` holds 108 bytes, including the terminating
 /// zero (unix(7)).
 const MAX_ADDRESS_LEN: usize = 107;
-/// The maximum length of a socket's real path. This is half of `PATH_MAX`, so that the longer paths of files
-/// in neighboring directories still fit.
+/// The maximum length of a socket's real path. It's only half of `PATH_MAX`, to leave space for the longer
+/// paths of files in neighboring directories.
 const MAX_REAL_PATH_LEN: usize = 2048;
 const PROC_FD_DIRECTORY: &str = "/proc/self/fd";
 
 /// A path to a socket, which is valid until this value is dropped.
 pub(super) struct ShortPath {
     path: PathBuf,
+    /// Keeps the descriptor in `path` open.
     _directory: Option<File>,
 }
 

@@ -1,4 +1,6 @@
 //! A connected socket that behaves the same on all systems, whether it's a Unix socket or TCP.
+//!
+//! Some methods have a faster branch for Linux, which is skipped in [portable mode](crate::is_portable).
 
 use std::fs::File;
 use std::io::{self, IoSlice, Read, Write};
@@ -50,10 +52,10 @@ pub struct Stream {
     transport: Transport,
     /// The address that a TCP socket was connected to.
     peer: Option<SocketAddr>,
-    /// Whether [`Stream::shutdown`] has closed the read half; only for a server's end in portable mode. The
-    /// flag replaces `shutdown(2)`, which wakes a blocked reader only on Linux, and resets the connection on
-    /// Windows.
-    is_read_shut_down: Option<AtomicBool>,
+    /// Whether [`Stream::shutdown`] has closed the read half. Only a server's end in portable mode has this
+    /// flag. It replaces `shutdown(2)`, which wakes a blocked reader only on Linux, and resets the connection
+    /// on Windows.
+    read_shutdown_flag: Option<AtomicBool>,
 }
 
 /// The kind of a connection.
@@ -129,12 +131,12 @@ impl Stream {
     }
 
     pub(super) const fn from_socket(socket: OwnedFd, transport: Transport) -> Self {
-        Self { socket, transport, peer: None, is_read_shut_down: None }
+        Self { socket, transport, peer: None, read_shutdown_flag: None }
     }
 
     /// Marks the stream as a server's end, so that [`Self::shutdown`] wakes a blocked reader on every system.
     pub(super) fn interruptible(self) -> Self {
-        Self { is_read_shut_down: Some(AtomicBool::new(false)), ..self }
+        Self { read_shutdown_flag: Some(AtomicBool::new(false)), ..self }
     }
 
     /// Returns the kind of the connection.
@@ -177,14 +179,14 @@ impl Stream {
     /// Returns the errors of `recv(2)`.
     pub fn try_read(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         match self.try_receive(buffer, RecvFlags::empty()) {
-            Ok(read) => Ok(Some(read)),
+            Ok(len) => Ok(Some(len)),
             Err(Errno::WOULDBLOCK | Errno::INTR) => Ok(None),
             Err(error) => Err(normalize_error(error)),
         }
     }
 
-    /// Returns whether the peer has closed the connection or sent data, without blocking. Either makes a
-    /// connection unusable on which no data is expected.
+    /// Returns whether the peer has closed the connection or sent data, without blocking. If no data is
+    /// expected, the connection is unusable in both cases.
     pub fn is_closed_or_readable(&self) -> bool {
         !matches!(self.try_receive(&mut [0], RecvFlags::PEEK), Err(Errno::WOULDBLOCK | Errno::INTR))
     }
@@ -212,6 +214,7 @@ impl Stream {
     /// makes this method return false early.
     pub fn wait_closed(&self, timeout: Duration) -> bool {
         if self.transport == Transport::Unix {
+            // `poll` reports a hangup even if no event is requested.
             return self.poll(PollFlags::empty(), Some(timeout)) == Ok(true);
         }
         self.poll_readable(Some(timeout)).is_ok()
@@ -220,18 +223,19 @@ impl Stream {
 
     /// Waits until there is data to read, the peer has closed the connection, or `timeout` has passed.
     ///
-    /// Blocking in `recv(2)` would be slower. Linux also wakes a thread in `recv(2)` when the peer has *read*
-    /// what the thread sent (`unix_write_space`), which doubles the context switches of a request.
+    /// This is faster than blocking in `recv(2)`. Linux wakes a thread in `recv(2)` even when the peer has
+    /// only *read* what the thread sent (`unix_write_space`), which doubles the context switches per request.
     ///
     /// # Errors
     ///
     /// Returns the errors of `poll(2)`, and `TimedOut`.
     pub fn wait_readable(&self, timeout: Option<Duration>) -> io::Result<()> {
-        if self.is_read_shut_down.is_none() {
+        if self.read_shutdown_flag.is_none() {
             return self.poll_readable(timeout);
         }
 
-        // `shutdown` only sets a flag on this stream, so the wait is split into short intervals.
+        // `shutdown` only sets a flag on this stream and doesn't interrupt `poll`. So wait in short
+        // intervals, and check the flag in between.
         let start = Instant::now();
         while !self.is_read_shut_down() {
             let remaining = timeout.map_or(Duration::MAX, |timeout| timeout.saturating_sub(start.elapsed()));
@@ -288,7 +292,7 @@ impl Stream {
     /// server's end, closing the read half wakes a thread that is blocked in [`Self::wait_readable`].
     pub fn shutdown(&self, how: Shutdown) {
         if how != Shutdown::Write
-            && let Some(flag) = &self.is_read_shut_down
+            && let Some(flag) = &self.read_shutdown_flag
         {
             flag.store(true, Ordering::Release);
             if how == Shutdown::Read {
@@ -307,8 +311,8 @@ impl Stream {
 
     /// Closes the write half, and discards the peer's remaining data until the peer is silent for `timeout`.
     ///
-    /// If a TCP socket is closed with unread data, the system resets the connection, and the peer may lose
-    /// the last message that it was sent.
+    /// Call this before closing a TCP socket. If unread data remains, the system resets the connection, and
+    /// the peer may lose the last message from this end.
     pub fn linger(&self, timeout: Duration) {
         self.shutdown(Shutdown::Write);
 
@@ -329,8 +333,8 @@ impl Stream {
             return Ok(recv(&self.socket, buffer, flags | RecvFlags::DONTWAIT)?.1);
         }
 
-        // Only one thread reads from a stream, so the data is still there after the poll, and `recv` doesn't
-        // block.
+        // Windows has no `MSG_DONTWAIT`, so poll first. Only one thread reads from a stream, so the data is
+        // still there after the poll, and `recv` doesn't block.
         if self.poll(PollFlags::IN, Some(Duration::ZERO))? {
             return Ok(recv(&self.socket, buffer, flags)?.1);
         }
@@ -338,7 +342,7 @@ impl Stream {
     }
 
     fn is_read_shut_down(&self) -> bool {
-        self.is_read_shut_down.as_ref().is_some_and(|flag| flag.load(Ordering::Acquire))
+        self.read_shutdown_flag.as_ref().is_some_and(|flag| flag.load(Ordering::Acquire))
     }
 
     /// Waits until the socket is readable, and resumes waiting after a signal.
@@ -350,8 +354,8 @@ impl Stream {
             match self.poll(PollFlags::IN, remaining) {
                 Ok(false) => return Err(io::ErrorKind::TimedOut.into()),
                 Ok(true) => return Ok(()),
-                // The first signal fixes a deadline. Otherwise frequent signals, for example from a profiler,
-                // would restart the timeout forever.
+                // A deadline is set at the first signal, which spares other waits from reading the clock.
+                // Without it, frequent signals, such as a profiler's, would restart the timeout forever.
                 Err(Errno::INTR) => {
                     if let Some(timeout) = timeout {
                         let now = Instant::now();
@@ -366,8 +370,8 @@ impl Stream {
 
     /// Waits for `event` or for the end of the connection. Returns false if `timeout` has passed first.
     fn poll(&self, event: PollFlags, timeout: Option<Duration>) -> Result<bool, Errno> {
-        // macOS and Windows take the timeout as an `i32` of milliseconds, which holds 24 days. A longer
-        // timeout is treated as infinite.
+        // macOS and Windows take the timeout as an `i32` of milliseconds, rounded up, which holds 24 days. A
+        // longer timeout is treated as infinite.
         let timeout = timeout.filter(|timeout| i32::try_from(timeout.as_millis() + 1).is_ok());
         let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
         Ok(poll(&mut [PollFd::new(&self.socket, event)], timeout.as_ref())? > 0)

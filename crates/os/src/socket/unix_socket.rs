@@ -53,9 +53,9 @@ pub(super) fn bind(path: &Path, access: Access) -> io::Result<UnixListener> {
 
 /// Connects to the socket at `path` within `timeout`.
 ///
-/// If the server's backlog is full, `connect(2)` blocks until the socket's send timeout expires, so that
-/// option implements the timeout. A non-blocking socket would fail at once, and can't be polled for space in
-/// the backlog.
+/// If the server's backlog is full, `connect(2)` blocks until the socket's send timeout expires. This
+/// function therefore sets the send timeout to `timeout`. A non-blocking socket is no alternative: it would
+/// fail at once, and can't be polled for space in the backlog.
 pub(super) fn connect(path: &Path, timeout: Duration) -> io::Result<Stream> {
     let short_path = ShortPath::new(path)?;
     let address = SocketAddrUnix::new(short_path.path()).map_err(|error| match error {
@@ -81,6 +81,7 @@ pub(super) fn connect(path: &Path, timeout: Duration) -> io::Result<Stream> {
         }
     }
 
+    // Clear the send timeout, which would otherwise apply to later writes.
     sockopt::set_socket_timeout(&socket, Timeout::Send, None)?;
     Ok(Stream::new(socket.into()))
 }

@@ -1,8 +1,9 @@
 //! Loopback TCP connections on Windows that fail immediately if the port is closed.
 //!
-//! Windows retransmits a SYN even after a reset, so connecting to a closed port takes about two seconds. The
-//! option that disables the retransmissions must be set before connecting, which the standard library doesn't
-//! support. Other networks lose packets, so connections over them keep the retransmissions.
+//! Windows retransmits a SYN even after a reset, so connecting to a closed port takes about two seconds. An
+//! option disables the retransmissions, but it must be set before connecting. The standard library can't do
+//! that, so this module creates the socket itself. Other networks can lose packets, so only loopback
+//! connections use this module.
 
 #![allow(unsafe_code)]
 
@@ -43,7 +44,7 @@ fn new_socket(address: SocketAddr) -> io::Result<TcpStream> {
     WINSOCK.call_once(|| _ = rustix::net::wsa_startup());
 
     let family = if address.is_ipv4() { AF_INET } else { AF_INET6 };
-    // Only overlapped sockets support read and write timeouts.
+    // The socket is overlapped, because other sockets don't support read and write timeouts.
     let flags = WSA_FLAG_OVERLAPPED | WSA_FLAG_NO_HANDLE_INHERIT;
     // SAFETY: the only pointer argument of `WSASocketW` is the protocol information, which may be null.
     let socket = unsafe { WSASocketW(family.into(), SOCK_STREAM, 0, null(), 0, flags) };

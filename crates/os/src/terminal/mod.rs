@@ -28,8 +28,8 @@ impl Stream for io::Stderr {}
 
 /// The terminal of this process, with echo turned off for reading a secret.
 ///
-/// Reading returns each key immediately, in UTF-8. Ctrl-C is returned as a key too, because its signal would
-/// kill the process and leave the terminal without echo.
+/// Reading returns each key press immediately, in UTF-8. Ctrl-C is returned as a character too, because its
+/// signal would kill the process and leave the terminal without echo.
 #[derive(Debug)]
 pub struct SecretInput(system::SecretInput);
 

@@ -23,6 +23,8 @@ impl SecretInput {
         let terminal = File::options().read(true).write(true).open("/dev/tty")?;
         let original_settings = tcgetattr(&terminal)?;
 
+        // Turn off echo, line editing and the keys that send signals. A read then waits for one byte
+        // (`VMIN`), without a timeout (`VTIME`).
         let mut settings = original_settings.clone();
         settings
             .local_modes
@@ -55,6 +57,8 @@ pub(super) fn enable_colors(_: &impl Stream) -> bool {
     env::var_os("TERM").is_some_and(|name| name != "dumb")
 }
 
+/// Puts an argument in single quotes. A quote inside the argument closes the string, is added with a
+/// backslash, and opens the string again.
 pub(super) fn single_quote(argument: &str) -> String {
     format!("'{}'", argument.replace('\'', r"'\''"))
 }

@@ -32,7 +32,7 @@ pub(super) struct SecretInput {
     input: File,
     output: File,
     original_mode: u32,
-    /// The UTF-8 bytes of the last character that the caller hasn't read yet.
+    /// The remaining UTF-8 bytes of the last character, which the caller hasn't read yet.
     unread: VecDeque<u8>,
 }
 
@@ -123,7 +123,8 @@ pub(super) fn enable_colors(stream: &impl Stream) -> bool {
 
     match mode(stream) {
         Ok(mode) => set_mode(stream, mode | ENABLE_VIRTUAL_TERMINAL_PROCESSING).is_ok(),
-        // The terminals of Git for Windows and MSYS2 aren't consoles, but they set `TERM`.
+        // The terminals of Git for Windows and MSYS2 aren't consoles. They support colors, and can be
+        // recognized because they set `TERM`.
         Err(_) => term.is_some(),
     }
 }
@@ -140,7 +141,7 @@ pub(super) fn single_quote(argument: &str) -> String {
 }
 
 pub(super) fn command_to_export(name: &str, value: &str) -> String {
-    // Without quotes, PowerShell would run the value as a command.
+    // The value is always quoted, because PowerShell would run a bare word as a command.
     format!("$env:{name} = {}", single_quote(value))
 }
 

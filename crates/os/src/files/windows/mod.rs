@@ -29,12 +29,13 @@ use windows_sys::Win32::Storage::FileSystem::{
 };
 use windows_sys::Win32::System::IO::OVERLAPPED;
 
+use self::security::FileKind;
 pub(super) use self::security::{
     USER_NAME_PREFIX, UserId, access, command_to_restrict, command_to_take_ownership, current_user,
     describe_mode, is_current_user, set_mode, set_mode_of, user_name,
 };
 use super::lock::LockMode;
-use super::{Identity, IfExists, Space, Stamp, Status};
+use super::{Identity, IfExists, OpenMode, Space, Stamp, Status};
 use crate::windows::check;
 
 pub(super) const DEVICE_ERRORS: [i32; 6] = [
@@ -49,11 +50,11 @@ pub(super) const ACCESS_DENIED: i32 = ERROR_ACCESS_DENIED.cast_signed();
 
 /// The share mode that lets other processes read, write, rename and delete an open file, as on Unix.
 const SHARE_ALL: u32 = FILE_SHARE_READ | FILE_SHARE_WRITE | FILE_SHARE_DELETE;
-/// The length from which a directory's path needs the prefix `\\?\`. This is `MAX_PATH` minus the length of
-/// an 8.3 file name.
+/// The minimum length at which a directory's path needs the prefix `\\?\`. This is `MAX_PATH` minus the
+/// length of an 8.3 file name.
 const MIN_LONG_PATH_LEN: usize = 248;
-/// The high 32 bits of the offset of the one byte that [`lock`] locks. Windows prevents other processes from
-/// reading locked bytes, so the byte is far beyond the end of any real file.
+/// [`lock`] locks a single byte, and these are the high 32 bits of its offset. The byte is far beyond the end
+/// of any real file, because Windows prevents other processes from reading locked bytes.
 const LOCK_OFFSET_HIGH: u32 = 1 << 30;
 /// How long to retry while another program, or a database that is shutting down, has a file open.
 const IN_USE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -61,21 +62,22 @@ const IN_USE_RETRY_DELAY: Duration = Duration::from_millis(10);
 /// The errors with which renaming and deleting fail while a file is open.
 const IN_USE_ERRORS: [u32; 3] = [ERROR_ACCESS_DENIED, ERROR_SHARING_VIOLATION, ERROR_DIR_NOT_EMPTY];
 
-pub(super) fn create(path: &Path, mode: u32, if_exists: IfExists, is_readable: bool) -> io::Result<File> {
+pub(super) fn create(path: &Path, mode: u32, if_exists: IfExists, open_mode: OpenMode) -> io::Result<File> {
     let mut rights = FILE_GENERIC_WRITE;
     if if_exists == IfExists::Append {
         // A handle without `FILE_WRITE_DATA` can only append.
         rights &= !FILE_WRITE_DATA;
     }
-    rights |= if is_readable { FILE_GENERIC_READ } else { FILE_READ_ATTRIBUTES };
+    rights |= if open_mode == OpenMode::ReadWrite { FILE_GENERIC_READ } else { FILE_READ_ATTRIBUTES };
 
     let (disposition, flags) = match if_exists {
+        // The flag keeps Windows from following a symbolic link, so a link counts as an existing file.
         IfExists::Fail => (CREATE_NEW, FILE_FLAG_OPEN_REPARSE_POINT),
         _ => (OPEN_ALWAYS, 0),
     };
 
     let path = wide_path(path)?;
-    let file = security::with_attributes(mode, false, |attributes| {
+    let file = security::with_attributes(mode, FileKind::Regular, |attributes| {
         // SAFETY: `wide_path` terminates `path`, and `with_attributes` passes null or valid attributes.
         // `CreateFileW` returns `INVALID_HANDLE_VALUE` or a new handle that nothing else owns.
         unsafe {
@@ -99,7 +101,7 @@ pub(super) fn create(path: &Path, mode: u32, if_exists: IfExists, is_readable: b
 
 pub(super) fn create_directory(path: &Path, mode: u32) -> io::Result<()> {
     let path = wide_path(path)?;
-    security::with_attributes(mode, true, |attributes| {
+    security::with_attributes(mode, FileKind::Directory, |attributes| {
         // SAFETY: `wide_path` terminates `path`, and `with_attributes` passes null or valid attributes.
         check(unsafe { CreateDirectoryW(path.as_ptr(), attributes) })
     })
@@ -129,8 +131,8 @@ pub(super) fn remove_tree_in_use(path: &Path) -> io::Result<()> {
     result
 }
 
-/// Deletes as many entries of a directory as possible. Otherwise one open file would leave the remaining
-/// files, which may contain keys, on the disk.
+/// Deletes as many entries of a directory as possible. `remove_dir_all` stops at its first error, so one open
+/// file would leave the remaining files, which may contain keys, on the disk.
 fn remove_entries(directory: &Path) {
     if !fs::symlink_metadata(directory).is_ok_and(|metadata| metadata.is_dir()) {
         return;
@@ -138,7 +140,7 @@ fn remove_entries(directory: &Path) {
 
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         remove_entries(&entry.path());
-        // The caller already has an error to report for the entries that remain.
+        // Errors are ignored, because the caller already has one to report for the entries that remain.
         let _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir(entry.path()));
     }
 }
@@ -175,7 +177,7 @@ pub(super) fn flush_directory(path: &Path) -> io::Result<()> {
     let directory = open(path, FILE_ADD_FILE).or_else(|_| open(path, FILE_ADD_SUBDIRECTORY));
 
     match directory.and_then(|directory| directory.sync_all()) {
-        // Network drives and some other file systems can't flush directories.
+        // These errors are ignored. Network drives and some other file systems can't flush directories.
         Err(error)
             if is_one_of(&error, &[ERROR_ACCESS_DENIED, ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED]) =>
         {
@@ -269,7 +271,7 @@ pub(super) fn space(path: &Path) -> io::Result<Space> {
         Some(parent) if path.is_file() => parent,
         _ => path,
     };
-    // The root of a network share must end with a backslash.
+    // Joining an empty component appends a backslash, which the root of a network share requires.
     let directory = wide_path(&Path::new(".").join(directory).join(""))?;
 
     let mut free = 0;
@@ -283,8 +285,8 @@ pub(super) fn space(path: &Path) -> io::Result<Space> {
 pub(super) fn canonical(path: &Path) -> io::Result<PathBuf> {
     match fs::canonicalize(path) {
         Ok(verbatim) => Ok(strip_verbatim_prefix(&verbatim).unwrap_or(verbatim)),
-        // Some RAM disks and virtual drives can't report the final path of a file. Wine can't either if the
-        // path is long.
+        // Some RAM disks and virtual drives can't report the final path of a file, and neither can Wine if
+        // the path is long. The absolute path, with links unresolved, is the fallback.
         Err(_) if path.exists() => std::path::absolute(path),
         Err(error) => Err(error),
     }
@@ -302,13 +304,15 @@ fn strip_verbatim_prefix(verbatim: &Path) -> Option<PathBuf> {
         None => PathBuf::from(text.strip_prefix(r"\\?\")?),
     };
 
-    // Without the prefix, a name such as `nul`, or a name that ends with a dot, would mean something else.
+    // The prefix must be kept if Windows would interpret the plain path differently, as it does for the name
+    // `nul` and for a name that ends with a dot.
     if std::path::absolute(&plain).ok()? != plain {
         return None;
     }
     Some(plain)
 }
 
+/// Returns whether the lock was acquired.
 pub(super) fn lock(file: &File, mode: LockMode) -> io::Result<bool> {
     let flags = match mode {
         LockMode::Exclusive => LOCKFILE_EXCLUSIVE_LOCK,
@@ -341,6 +345,7 @@ pub(super) fn is_writable(directory: &Path) -> bool {
 
 /// Opens a file or a directory with exactly the given access rights.
 fn open(path: &Path, rights: u32) -> io::Result<File> {
+    // Windows opens a directory only with this flag.
     File::options().access_mode(rights).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(path)
 }
 
@@ -364,6 +369,7 @@ fn wide_path(path: &Path) -> io::Result<Vec<u16>> {
     // `absolute` also replaces slashes with backslashes. After the prefix, a slash would be part of a name.
     let path = std::path::absolute(path)?;
     let plain = wide(path.as_os_str());
+    // A null character before the terminator would cut the path short.
     if plain[..plain.len() - 1].contains(&0) {
         return Err(io::ErrorKind::InvalidInput.into());
     }

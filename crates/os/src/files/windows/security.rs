@@ -58,6 +58,16 @@ const WRITE_RIGHTS: u32 = FILE_WRITE_DATA
     | GENERIC_ALL;
 const TRAVERSE_RIGHTS: u32 = FILE_TRAVERSE | GENERIC_EXECUTE | GENERIC_ALL;
 
+/// The permission bit that lets other users read.
+const OTHERS_READ: u32 = 0o004;
+
+/// The kind of file that an ACL is for. Only a directory's ACL has entries that new files inherit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FileKind {
+    Regular,
+    Directory,
+}
+
 /// Memory that a Win32 function has allocated for its result, and that the caller must free with `LocalFree`.
 struct LocalMemory(*mut c_void);
 
@@ -78,21 +88,21 @@ impl Drop for LocalMemory {
 /// the attributes are null, so that the file inherits its directory's ACL.
 pub(super) fn with_attributes<T>(
     mode: u32,
-    is_directory: bool,
+    kind: FileKind,
     create: impl FnOnce(*const SECURITY_ATTRIBUTES) -> io::Result<T>,
 ) -> io::Result<T> {
-    if mode & 0o004 != 0 {
+    if mode & OTHERS_READ != 0 {
         return create(null());
     }
 
-    let descriptor = security_descriptor(mode, is_directory)?;
+    let descriptor = security_descriptor(mode, kind)?;
     let length = size_of::<SECURITY_ATTRIBUTES>() as u32;
     create(&SECURITY_ATTRIBUTES { nLength: length, lpSecurityDescriptor: descriptor.0, bInheritHandle: 0 })
 }
 
 /// Creates the security descriptor that corresponds to `mode`.
-fn security_descriptor(mode: u32, is_directory: bool) -> io::Result<LocalMemory> {
-    let sddl = wide(sddl_for_mode(mode, is_directory));
+fn security_descriptor(mode: u32, kind: FileKind) -> io::Result<LocalMemory> {
+    let sddl = wide(sddl_for_mode(mode, kind));
     let mut descriptor = LocalMemory(null_mut());
 
     // SAFETY: `wide` terminates `sddl`, `descriptor.0` is valid for the write of the result, and the pointer
@@ -110,24 +120,26 @@ fn security_descriptor(mode: u32, is_directory: bool) -> io::Result<LocalMemory>
 
 /// Translates `mode` to SDDL. The ACL inherits nothing from the parent directory. Files that are later
 /// created in a directory with this ACL are private, unless other users may read the directory.
-fn sddl_for_mode(mode: u32, is_directory: bool) -> String {
+fn sddl_for_mode(mode: u32, kind: FileKind) -> String {
     let user = current_user();
-    let inheritance = if is_directory { "OICI" } else { "" };
+    // An entry with `OICI` is inherited by new files and subdirectories.
+    let inheritance = if kind == FileKind::Directory { "OICI" } else { "" };
 
-    // The user, `SYSTEM` and the administrators get full access.
+    // The user is the owner (`O:`), and the ACL is protected from inheriting entries (`D:P`). The user,
+    // `SYSTEM` (`SY`) and the administrators (`BA`) are allowed (`A`) full access (`FA`).
     let mut sddl = format!("O:{user}D:P");
     for trustee in [&user, "SY", "BA"] {
         sddl += &format!("(A;{inheritance};FA;;;{trustee})");
     }
 
     // Everyone (`WD`) gets the rights that the mode grants to others.
-    let rights: String = [(0o004, "FR"), (0o002, "FW"), (0o001, "FX")]
+    let rights: String = [(OTHERS_READ, "FR"), (0o002, "FW"), (0o001, "FX")]
         .into_iter()
         .filter(|(bit, _)| mode & bit != 0)
         .map(|(_, right)| right)
         .collect();
     if !rights.is_empty() {
-        let inheritance = if mode & 0o004 == 0 { "" } else { inheritance };
+        let inheritance = if mode & OTHERS_READ == 0 { "" } else { inheritance };
         sddl += &format!("(A;{inheritance};{rights};;;WD)");
     }
     sddl
@@ -140,7 +152,8 @@ pub(in crate::files) fn set_mode_of(_: &File, path: &Path, mode: u32) -> io::Res
 
 pub(in crate::files) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     let file = open(path, READ_CONTROL | WRITE_DAC)?;
-    let descriptor = security_descriptor(mode, path.is_dir())?;
+    let kind = if path.is_dir() { FileKind::Directory } else { FileKind::Regular };
+    let descriptor = security_descriptor(mode, kind)?;
     let parts = DACL_SECURITY_INFORMATION | PROTECTED_DACL_SECURITY_INFORMATION;
 
     // Like `chmod`, `SetKernelObjectSecurity` doesn't change the files in a directory.
@@ -152,6 +165,7 @@ pub(in crate::files) fn access(path: &Path) -> io::Result<Access> {
     let Grants { owner, others } = read_grants(path)?;
     let granted = others.values().fold(0, |all, rights| all | rights);
 
+    // Only a directory gets execute bits.
     let (mut mode, traverse_rights) =
         if path.is_dir() { (PRIVATE_DIRECTORY, TRAVERSE_RIGHTS) } else { (PRIVATE, 0) };
     for (rights, bits) in [(READ_RIGHTS, 0o044), (WRITE_RIGHTS, 0o022), (traverse_rights, 0o011)] {
@@ -182,7 +196,7 @@ fn read_grants(path: &Path) -> io::Result<Grants> {
         )
     })?;
 
-    // FAT has neither owners nor ACLs.
+    // A FAT file system has neither owners nor ACLs, so everyone owns its files and has full access.
     let owner = if owner_sid.is_null() {
         EVERYONE.to_owned()
     } else {
@@ -279,9 +293,12 @@ pub(in crate::files) fn user_name(user: &UserId) -> String {
 
 /// Returns the name of an account as `DOMAIN\name`, or as `name` if the account has no domain.
 fn look_up_account(user: &UserId) -> io::Result<String> {
+    /// `UNLEN`, the maximum length of a user name, plus the terminator.
+    const NAME_CAPACITY: usize = 257;
+
     let sid = parse_sid(user)?;
-    let mut name = [0; 257];
-    let mut domain = [0; 257];
+    let mut name = [0; NAME_CAPACITY];
+    let mut domain = [0; NAME_CAPACITY];
     let mut name_len = name.len() as u32;
     let mut domain_len = domain.len() as u32;
     let mut account_type = 0;
@@ -356,7 +373,7 @@ unsafe fn sid_to_string(sid: PSID) -> io::Result<String> {
     }
 }
 
-/// Converts the error code that a Win32 function returned directly to a result.
+/// Checks the result of a Win32 function that returns an error code instead of a `BOOL`.
 fn check_code(code: u32) -> io::Result<()> {
     if code == 0 { Ok(()) } else { Err(io::Error::from_raw_os_error(code.cast_signed())) }
 }

@@ -29,8 +29,9 @@ const FORWARDED_SIGNALS: [i32; 6] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, 
 #[derive(Debug)]
 pub(in crate::process) struct Foreground {
     child: Child,
-    /// The forwarding thread has only a weak reference, so forwarding stops when this value is dropped. By
-    /// then the child has been reaped, and another process could have its ID.
+    /// The process to which signals are forwarded. The forwarding thread has only a weak reference, so
+    /// forwarding stops when this value is dropped. It must stop, because another process can reuse the ID
+    /// once the child has been reaped.
     _signal_target: Option<Arc<Process>>,
 }
 
@@ -46,15 +47,17 @@ pub(in crate::process) struct ParentChannel(UnixStream);
 impl Foreground {
     pub(in crate::process) fn spawn(
         program: &OsStr,
-        watcher: Option<&ChildStdin>,
+        watchdog: Option<&ChildStdin>,
         prepare: impl Fn(&mut Command) -> &mut Command,
     ) -> io::Result<Self> {
+        // The handlers are installed before the child starts, so that no signal is missed. The child runs
+        // even if they can't be installed.
         let signals = SignalsInfo::<WithOrigin>::new(FORWARDED_SIGNALS);
 
-        let child = match spawn_watched(&mut Command::new(program), watcher, &prepare) {
-            // A script without `#!` is run by a shell (POSIX.1-2024, "execvp").
+        let child = match spawn_watched(&mut Command::new(program), watchdog, &prepare) {
+            // The file may be a script without `#!`, so pass it to a shell, as `execvp` does (POSIX.1-2024).
             Err(error) if Errno::from_io_error(&error) == Some(Errno::NOEXEC) => {
-                spawn_watched(Command::new("/bin/sh").arg(program), watcher, &prepare)?
+                spawn_watched(Command::new("/bin/sh").arg(program), watchdog, &prepare)?
             }
             result => result?,
         };
@@ -80,15 +83,16 @@ impl Foreground {
     }
 }
 
-/// Starts a command whose process reports its ID to `watcher`.
+/// Starts a command whose process reports its ID to `watchdog`.
 fn spawn_watched(
     command: &mut Command,
-    watcher: Option<&ChildStdin>,
+    watchdog: Option<&ChildStdin>,
     prepare: impl Fn(&mut Command) -> &mut Command,
 ) -> io::Result<Child> {
-    if let Some(watcher) = watcher {
-        let pipe = watcher.as_fd().try_clone_to_owned()?;
-        // The child writes its own ID, because the parent could be killed before it has done so.
+    if let Some(watchdog) = watchdog {
+        let pipe = watchdog.as_fd().try_clone_to_owned()?;
+        // The child writes its own ID. If the parent did, it could be killed between the fork and the write,
+        // and the watchdog would never learn the ID.
         // SAFETY: `write_process_id` allocates nothing, and calls only the async-signal-safe functions
         // `getpid`, `signal` and `write`.
         unsafe { command.pre_exec(move || write_process_id(&pipe)) };
@@ -102,7 +106,7 @@ fn write_process_id(pipe: &OwnedFd) -> io::Result<()> {
     let mut line = io::Cursor::new([0; 16]);
     writeln!(line, "{}", std::process::id())?;
 
-    // If the watcher has exited, the write must not kill the child with SIGPIPE.
+    // SIGPIPE is ignored during the write, because it would kill the child if the watchdog has exited.
     // SAFETY: `SIG_IGN` installs no handler, so no code runs in a signal context.
     let previous = unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
     let _ = rustix::io::write(pipe, &line.get_ref()[..line.position() as usize]);
@@ -118,7 +122,7 @@ fn forward_signals(mut signals: SignalsInfo<WithOrigin>, target: &Weak<Process>)
             && let Some(target) = target.upgrade()
             && let Some(signal) = Signal::from_named_raw(origin.signal)
         {
-            // Sending fails if the child has already exited.
+            // Sending fails harmlessly if the child has already exited.
             let _ = target.send(signal);
         }
     }
@@ -126,8 +130,8 @@ fn forward_signals(mut signals: SignalsInfo<WithOrigin>, target: &Weak<Process>)
 
 impl ProcessGroup {
     pub(in crate::process) fn spawn(command: &mut Command) -> io::Result<(Child, Self)> {
-        // A new session is also a new process group. The session has no controlling terminal, so the child
-        // can't inject input into root's terminal.
+        // `setsid` creates a new process group, in a new session. The session has no controlling terminal, so
+        // the child can't inject input into this process's terminal, which may be root's.
         // SAFETY: the closure allocates nothing, and calls only the async-signal-safe function `setsid`.
         unsafe { command.pre_exec(|| Ok(rustix::process::setsid().map(drop)?)) };
 
@@ -145,12 +149,13 @@ impl ChildChannel {
     pub(in crate::process) fn spawn(mut command: Command, timeout: Duration) -> io::Result<(Child, Self)> {
         let (socket, child_socket) = UnixStream::pair()?;
         socket.set_read_timeout(Some(timeout))?;
+        // Ctrl-C signals the foreground process group, so the child gets a group of its own.
         let child = command.process_group(0).stdin(OwnedFd::from(child_socket)).spawn()?;
         Ok((child, Self(socket)))
     }
 
     pub(in crate::process) fn close_writing(&mut self) {
-        // The shutdown fails if the child has already exited.
+        // The shutdown fails harmlessly if the child has already exited.
         let _ = self.0.shutdown(Shutdown::Write);
     }
 

@@ -27,7 +27,7 @@ impl Handle {
 
         match pidfd_open(pid, PidfdFlags::empty()) {
             Ok(pidfd) => Ok(Some(Self(pidfd))),
-            // Linux has pidfds since 5.3. Amazon Linux 2 and RHEL 8 have older kernels.
+            // Kernels before 5.3, such as those of Amazon Linux 2 and RHEL 8, have no pidfds.
             Err(Errno::NOSYS) => Ok(None),
             Err(error) => Err(error.into()),
         }
@@ -38,6 +38,7 @@ impl Handle {
     }
 
     pub(super) fn wait_at_most(&self, timeout: Duration) -> bool {
+        // A pidfd becomes readable when its process exits.
         let mut watched = [PollFd::new(&self.0, PollFlags::IN)];
         let timeout = Timespec::try_from(timeout).ok();
         retry_on_intr(|| poll(&mut watched, timeout.as_ref())).is_ok_and(|ready| ready > 0)
@@ -46,7 +47,8 @@ impl Handle {
 
 pub(super) fn lock_memory() -> Result<(), LockMemoryError> {
     let unlimited = Rlimit { current: None, maximum: None };
-    if getrlimit(Resource::Memlock).current.is_some() && setrlimit(Resource::Memlock, unlimited).is_err() {
+    let is_limited = getrlimit(Resource::Memlock).current.is_some();
+    if is_limited && setrlimit(Resource::Memlock, unlimited).is_err() {
         return Err(LockMemoryError::Limited);
     }
 
@@ -62,8 +64,8 @@ pub(super) fn act_as(user: u32, group: u32) -> io::Result<()> {
     set_thread_groups(&[])?;
     set_thread_gid(Gid::from_raw(group))?;
 
-    // Keeping root as the saved user ID prevents the user from tracing this thread. Programs that the thread
-    // runs don't inherit the saved ID.
+    // Root remains the saved user ID, which lets `become_root` switch back, and prevents the user from
+    // tracing this thread. Programs that the thread runs don't inherit the saved ID.
     Ok(set_thread_res_uid(user, user, Uid::ROOT)?)
 }
 

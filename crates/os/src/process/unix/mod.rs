@@ -28,7 +28,7 @@ use super::{LockMemoryError, StopSignal};
 
 pub(super) const KILL_COMMAND: &str = "kill -9";
 const STOP_SIGNALS: [i32; 3] = [SIGHUP, SIGINT, SIGTERM];
-/// The delay between two checks whether a process has exited, if there is no handle to wait on.
+/// How long to sleep before checking whether a process has exited, if there is no handle to wait on.
 const EXIT_POLL_DELAY: Duration = Duration::from_millis(20);
 /// `OPEN_MAX` on macOS, which rejects a higher limit even if it reports the hard limit as unlimited
 /// (setrlimit(2), COMPATIBILITY).
@@ -87,7 +87,8 @@ pub(super) fn exists(id: u32) -> bool {
     to_pid(id).is_some_and(|pid| test_kill_process(pid) != Err(Errno::SRCH))
 }
 
-/// Converts a process ID. Returns `None` for 0 and for negative IDs, which `kill` treats as process groups.
+/// Converts a process ID. Returns `None` for 0 and for IDs that are negative as an `i32`, because `kill`
+/// treats those as process groups.
 fn to_pid(id: u32) -> Option<Pid> {
     i32::try_from(id).ok().and_then(Pid::from_raw)
 }
@@ -102,11 +103,12 @@ pub(super) fn on_stop_signals(mut handler: impl FnMut(StopSignal) + Send + 'stat
     Ok(())
 }
 
-pub(super) fn flag_first_stop_signal(is_set: &Arc<AtomicBool>) -> io::Result<()> {
+pub(super) fn flag_first_stop_signal(is_stopping: &Arc<AtomicBool>) -> io::Result<()> {
     for signal in STOP_SIGNALS {
-        // The order matters: the first action must see the flag as it was before this signal.
-        flag::register_conditional_default(signal, Arc::clone(is_set))?;
-        flag::register(signal, Arc::clone(is_set))?;
+        // The actions run in this order. The first one terminates the process if an earlier signal has set
+        // the flag, so it must run before the second one sets the flag for this signal.
+        flag::register_conditional_default(signal, Arc::clone(is_stopping))?;
+        flag::register(signal, Arc::clone(is_stopping))?;
     }
     Ok(())
 }
@@ -143,6 +145,7 @@ pub(super) fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let mut result = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 
+    // macOS may reject its own hard limit, so try again with the highest limit that it accepts.
     if result.is_err() && crate::is_portable() && current.is_some_and(|current| current < MAX_OPEN_FILES) {
         result = setrlimit(Resource::Nofile, Rlimit { current: Some(MAX_OPEN_FILES), maximum });
     }
@@ -171,7 +174,8 @@ pub(super) fn act_as_owner_of(directory: &Path) -> io::Result<bool> {
 }
 
 pub(super) fn leave_terminal() {
-    // `setsid` fails only for the leader of a process group, such as a system service, which has no terminal.
+    // The result is ignored. `setsid` fails only for the leader of a process group, such as a system service,
+    // which has no terminal.
     let _ = rustix::process::setsid();
 }
 

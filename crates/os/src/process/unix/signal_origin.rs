@@ -8,6 +8,9 @@ use rustix::termios::tcgetpgrp;
 use signal_hook::consts::{SIGINT, SIGQUIT};
 use signal_hook::low_level::siginfo::{Cause, Origin};
 
+/// The process ID by which `getsid` refers to the calling process.
+const THIS_PROCESS: libc::pid_t = 0;
+
 /// The sender of a signal.
 #[derive(Clone, Copy)]
 enum Sender {
@@ -28,7 +31,8 @@ pub(super) fn is_from_terminal(origin: &Origin) -> bool {
     looks_typed(origin.signal, sender(origin), is_in_foreground())
 }
 
-/// Guesses whether a signal came from a key press, without the signal's cause, which macOS doesn't report.
+/// Guesses whether a signal came from a key press. macOS needs a guess because it doesn't report the cause of
+/// a signal.
 ///
 /// For Ctrl-C, macOS reports the process that wrote the key to the pseudoterminal as the sender. `kill -INT`
 /// in the shell of another terminal is indistinguishable from that.
@@ -44,19 +48,22 @@ fn sender(origin: &Origin) -> Sender {
     let Some(process) = origin.process else { return Sender::Kernel };
 
     match session_id(process.pid) {
-        -1 => Sender::Exited,
-        session if session == session_id(0) => Sender::SameSession,
-        _ => Sender::OtherSession,
+        None => Sender::Exited,
+        Some(session) if Some(session) == session_id(THIS_PROCESS) => Sender::SameSession,
+        Some(_) => Sender::OtherSession,
     }
 }
 
-/// Returns the session ID of a process, or -1 on failure. A `pid` of 0 means this process.
+/// Returns the session ID of a process, or `None` on failure.
 ///
 /// This uses libc, because a session can have the ID 0, which rustix's `Pid` can't represent.
 #[allow(unsafe_code)]
-fn session_id(pid: libc::pid_t) -> libc::pid_t {
+fn session_id(pid: libc::pid_t) -> Option<libc::pid_t> {
     // SAFETY: `getsid` takes no pointers, and merely fails for an ID that no process has.
-    unsafe { libc::getsid(pid) }
+    match unsafe { libc::getsid(pid) } {
+        -1 => None,
+        session => Some(session),
+    }
 }
 
 fn is_in_foreground() -> bool {

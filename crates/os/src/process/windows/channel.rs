@@ -2,8 +2,8 @@
 //! reads the values of the two handles from its standard input.
 //!
 //! Standard input itself can't serve as one of the pipes. While a thread blocks reading from a handle, all
-//! other calls on that handle block too, and a DLL's C runtime inspects standard input when the DLL is
-//! loaded.
+//! other calls on that handle block too. Loading a DLL would then hang, because the DLL's C runtime inspects
+//! standard input.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, PipeReader, PipeWriter, Read, Write};
@@ -26,8 +26,8 @@ use crate::windows::check;
 #[derive(Debug)]
 pub(in crate::process) struct ChildChannel {
     writer: Option<PipeWriter>,
-    /// The data that a background thread has read from the pipe. A pipe has no read timeout, but a `Receiver`
-    /// does.
+    /// The data that a background thread has read from the pipe. The thread is needed because a pipe has no
+    /// read timeout, whereas a `Receiver` does.
     chunks: Receiver<Vec<u8>>,
     /// The rest of the last chunk.
     unread: VecDeque<u8>,
@@ -66,6 +66,7 @@ impl ChildChannel {
             match self.chunks.recv_timeout(self.timeout) {
                 Ok(chunk) => self.unread = chunk.into(),
                 Err(RecvTimeoutError::Timeout) => return Err(ErrorKind::WouldBlock.into()),
+                // The pipe is closed. Reading from the empty `unread` below reports the end of the stream.
                 Err(RecvTimeoutError::Disconnected) => {}
             }
         }

@@ -27,12 +27,12 @@ use super::{KILLED_EXIT_CODE, add_handler, take_handle};
 use crate::process::SIGNAL_EXIT_OFFSET;
 use crate::windows::check;
 
-/// The creation flags for a process that the events of this console don't reach. The process gets a hidden
-/// console, because without a console its own children would open windows.
+/// The creation flags that shield a process from this console's events, such as Ctrl-C. The process gets a
+/// hidden console, because without a console its own children would open windows.
 pub(super) const DETACHED: u32 = CREATE_NO_WINDOW | CREATE_NEW_PROCESS_GROUP;
 /// The extensions other than `.exe` that a shell tries when it looks up a command.
 const SCRIPT_EXTENSIONS: [&str; 3] = [".com", ".bat", ".cmd"];
-/// The exit code that a Unix shell reports after Ctrl-C.
+/// The exit code that a Unix shell reports after Ctrl-C, whose signal `SIGINT` has the number 2.
 const INTERRUPTED_EXIT_CODE: u8 = SIGNAL_EXIT_OFFSET + 2;
 /// The handle value at which the search for inherited handles stops. Handles are multiples of 4, and Windows
 /// uses the lowest free values first.
@@ -59,7 +59,7 @@ struct NonBlockingOutput(ChildStdout);
 impl Foreground {
     pub(in crate::process) fn spawn(
         program: &OsStr,
-        watcher: Option<&ChildStdin>,
+        watchdog: Option<&ChildStdin>,
         prepare: impl Fn(&mut Command) -> &mut Command,
     ) -> io::Result<Self> {
         // The console sends events such as Ctrl-C to the child too, so this process ignores them. The child
@@ -77,9 +77,9 @@ impl Foreground {
             },
         };
 
-        // If this process is killed before the watcher has the ID, the job object kills the child.
-        if let Some(mut watcher) = watcher {
-            let _ = writeln!(watcher, "{}", child.id());
+        // Unlike on Unix, the parent can write the ID: if it's killed first, the job object kills the child.
+        if let Some(mut watchdog) = watchdog {
+            let _ = writeln!(watchdog, "{}", child.id());
         }
         Ok(Self { child, _job: job })
     }
@@ -121,7 +121,8 @@ impl ProcessGroup {
         let group = Self::new()?;
         let mut child = command.spawn()?;
 
-        // Adding a child that has already exited fails, which isn't an error.
+        // Adding a child that has already exited fails harmlessly. A child that is still running is killed
+        // instead, because `kill` couldn't reach it outside the job.
         match group.add(child.as_raw_handle()) {
             Err(error) if child.try_wait()?.is_none() => child.kill().and(Err(error)),
             _ => Ok((child, group)),
@@ -172,21 +173,21 @@ impl KillOnExitJob {
 
 impl Drop for KillOnExitJob {
     fn drop(&mut self) {
-        // As on Unix, processes that the child has deliberately left running survive a normal exit. The
-        // result is ignored because the same call succeeded in `enter`.
+        // Remove the limit that kills the members. As on Unix, processes that the child has left running then
+        // survive a normal exit. The result is ignored because the same call succeeded in `enter`.
         let _ = self.0.set_limits(JOB_OBJECT_LIMIT_BREAKAWAY_OK);
     }
 }
 
 pub(in crate::process) fn spawn_daemon(command: &mut Command) -> io::Result<Child> {
-    // The daemon would inherit every handle that this process has inherited, and keep the caller's pipes
-    // open.
+    // Inheritance is turned off for all handles while the daemon starts. Otherwise the daemon would inherit
+    // the pipes of this process's caller, and keep them open.
     let candidates = (4..HANDLE_SEARCH_END).step_by(4).map(ptr::without_provenance_mut);
     let inheritable: Vec<HANDLE> = candidates.filter(|handle| is_inheritable(*handle)).collect();
     set_inheritable(&inheritable, false);
 
-    // Terminals and launchers kill their job when the command exits, so the daemon leaves the job. Some jobs
-    // forbid that.
+    // Terminals and launchers kill their job object when the command exits, so the daemon breaks away from
+    // the job. If the job forbids that, the daemon is started inside it.
     let result = match command.creation_flags(DETACHED | CREATE_BREAKAWAY_FROM_JOB).spawn() {
         Err(error) if error.kind() == ErrorKind::PermissionDenied => command.creation_flags(DETACHED).spawn(),
         result => result,
@@ -219,14 +220,16 @@ pub(in crate::process) fn read_without_waiting(output: ChildStdout) -> io::Resul
 impl Read for NonBlockingOutput {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let pipe = self.0.as_raw_handle();
-        let mut len = 0;
+        let mut available_len = 0;
 
-        // SAFETY: `self` keeps the pipe's handle open, `len` is valid for a write, and the other pointers may
-        // be null.
-        match check(unsafe { PeekNamedPipe(pipe, null_mut(), 0, null_mut(), &raw mut len, null_mut()) }) {
+        // SAFETY: `self` keeps the pipe's handle open, `available_len` is valid for a write, and the other
+        // pointers may be null.
+        match check(unsafe {
+            PeekNamedPipe(pipe, null_mut(), 0, null_mut(), &raw mut available_len, null_mut())
+        }) {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(0),
             Err(error) => Err(error),
-            Ok(()) if len == 0 => Err(ErrorKind::WouldBlock.into()),
+            Ok(()) if available_len == 0 => Err(ErrorKind::WouldBlock.into()),
             Ok(()) => self.0.read(buffer),
         }
     }

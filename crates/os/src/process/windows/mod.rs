@@ -26,7 +26,7 @@ use crate::windows::check;
 pub(super) const KILL_COMMAND: &str = "taskkill /f /pid";
 /// The exit code of a killed process, the same that `taskkill` sets.
 const KILLED_EXIT_CODE: u32 = 1;
-/// How long this process keeps running to shut down after its console was closed. Windows may allow less.
+/// How long this process may take to shut down after its console was closed. Windows may allow less.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 /// A handler for console events such as Ctrl-C. It returns whether the process keeps running.
@@ -50,7 +50,7 @@ impl Process {
     pub(super) fn kill(&self) -> io::Result<()> {
         // SAFETY: `self` keeps the process's handle open.
         match check(unsafe { TerminateProcess(self.0.as_raw_handle(), KILLED_EXIT_CODE) }) {
-            // `TerminateProcess` fails for a process that has already exited.
+            // `TerminateProcess` fails for a process that has already exited, which counts as success here.
             Err(_) if self.wait_at_most(Duration::ZERO) => Ok(()),
             result => result,
         }
@@ -66,6 +66,8 @@ impl Process {
 pub(super) fn exists(id: u32) -> bool {
     match Process::open(id) {
         Ok(process) => !process.wait_at_most(Duration::ZERO),
+        // Windows reports an unused ID as an invalid parameter. Any other error means that the process
+        // exists.
         Err(error) => error.raw_os_error() != Some(ERROR_INVALID_PARAMETER.cast_signed()),
     }
 }
@@ -77,9 +79,13 @@ pub(super) fn on_stop_signals(mut handler: impl FnMut(StopSignal) + Send + 'stat
     }))
 }
 
-pub(super) fn flag_first_stop_signal(is_set: &Arc<AtomicBool>) -> io::Result<()> {
-    let is_set = Arc::clone(is_set);
-    add_handler(Box::new(move |_| !is_set.swap(true, Ordering::SeqCst)))
+pub(super) fn flag_first_stop_signal(is_stopping: &Arc<AtomicBool>) -> io::Result<()> {
+    let is_stopping = Arc::clone(is_stopping);
+    add_handler(Box::new(move |_| {
+        // The process survives the first signal, but not a second one.
+        let was_stopping = is_stopping.swap(true, Ordering::SeqCst);
+        !was_stopping
+    }))
 }
 
 fn add_handler(handler: Handler) -> io::Result<()> {
@@ -126,7 +132,7 @@ pub(super) fn lock_memory() -> Result<(), LockMemoryError> {
 }
 
 pub(super) fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)> {
-    // Windows already allows each process 16 million handles.
+    // There is nothing to raise, because Windows already allows each process 16 million handles.
     Ok(())
 }
 

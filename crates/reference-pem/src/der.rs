@@ -19,6 +19,7 @@ pub fn element(tag: u8, content: &[u8]) -> Vec<u8> {
     match without_leading_zeros(&length) {
         [] => vec![tag, 0],
         [short @ 0..128] => [&[tag, *short], content].concat(),
+        // In the long form, the first byte has its high bit set, and counts the length bytes that follow.
         long => [&[tag, 0x80 | long.len() as u8], long, content].concat(),
     }
 }

@@ -1,9 +1,9 @@
 //! Reference PEMs: private key files that refer to a key in a cluster. AWS CloudHSM also calls them "fake
 //! PEM".
 //!
-//! A reference PEM has a real public key, so every program can parse the file. Its private number is a
-//! placeholder that contains the key's handle between fixed marker words. `docs/guides/openssl.md` describes
-//! the bytes.
+//! A reference PEM has a real public key, so every program can parse the file. Its private number (the RSA
+//! private exponent or the EC scalar) is a placeholder, which contains the key's handle between fixed marker
+//! words. `docs/guides/openssl.md` describes the bytes.
 //!
 //! AWS hasn't published a format for Ed25519 and ML-DSA keys. Their files use Strongroom's own format
 //! ([`with_public_key`]), which is also available for RSA and EC keys.
@@ -47,15 +47,18 @@ pub fn encode(public_key_info: &[u8], handle: u64) -> Option<Encoded> {
 fn encode_rsa(modulus: &[u8], exponent: &[u8], handle: u64) -> Option<Encoded> {
     let zero = element(INTEGER, &[0]);
     let private = unsigned(&Layout::RSA.number(handle, modulus.len())?);
+    let primes_and_crt = zero.repeat(5);
 
-    let der = sequence(&[&zero, &unsigned(modulus), &unsigned(exponent), &private, &zero.repeat(5)]);
+    let der = sequence(&[&zero, &unsigned(modulus), &unsigned(exponent), &private, &primes_and_crt]);
     Some(Encoded { label: "RSA PRIVATE KEY", der })
 }
 
 /// Encodes an `ECPrivateKey` (RFC 5915, section 3).
 fn encode_ec(curve: &[u8], point: &[u8], handle: u64) -> Option<Encoded> {
     let version = element(INTEGER, &[1]);
-    let private = element(OCTET_STRING, &Layout::EC.number(handle, point.len() / 2)?);
+    // The scalar is as long as one of the point's two coordinates.
+    let scalar_len = point.len() / 2;
+    let private = element(OCTET_STRING, &Layout::EC.number(handle, scalar_len)?);
     let curve = element(EC_PARAMETERS, &der::oid(curve));
     let point = element(EC_POINT, &bit_string(point));
 

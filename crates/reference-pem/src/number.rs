@@ -1,5 +1,7 @@
-//! The placeholder that a reference PEM has instead of a private number: marker words, the key's handle, and
-//! more marker words up to the length of a real private number.
+//! The placeholder for the private number in a reference PEM, a key file that refers to a key in a cluster.
+//!
+//! A placeholder consists of marker words, the key's handle, and more marker words up to the length of a real
+//! private number.
 
 use strongroom_model::without_leading_zeros;
 
@@ -42,6 +44,7 @@ impl Layout {
         let (before, rest) = without_leading_zeros(number).split_at_checked(self.handle_offset)?;
         let (handle, after) = rest.split_first_chunk::<HANDLE_LEN>()?;
 
+        // All bytes are compared, and `black_box` keeps the compiler from stopping at the first mismatch.
         let pairs = before.iter().chain(after).zip(MARKER.iter().cycle());
         let difference = pairs.fold(0, |difference, (byte, expected)| difference | (byte ^ expected));
         if std::hint::black_box(difference) != 0 || after.len() < MARKER.len() {

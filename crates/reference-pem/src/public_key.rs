@@ -1,5 +1,7 @@
-//! The public key in a reference PEM, and its encoding as a `SubjectPublicKeyInfo` (RFC 5280, section
-//! 4.1.2.7). A node finds the private key by that encoding.
+//! The public key in a reference PEM, a key file that refers to a private key in a cluster.
+//!
+//! A node finds the private key by this public key, encoded as a `SubjectPublicKeyInfo` (RFC 5280, section
+//! 4.1.2.7).
 
 use x509_cert::der::Decode;
 use x509_cert::der::asn1::{ObjectIdentifier, UintRef};
@@ -7,7 +9,7 @@ use x509_cert::spki::{AlgorithmIdentifierRef, SubjectPublicKeyInfoRef};
 
 use crate::der::{NULL, bit_string, oid, sequence, unsigned};
 
-/// The algorithms whose keys have a reference PEM.
+/// The algorithms for whose keys a reference PEM can be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Algorithm {
     /// RSA (RFC 8017).
@@ -50,6 +52,14 @@ impl Algorithm {
     }
 }
 
+/// The two fields of a `SubjectPublicKeyInfo`.
+pub(crate) struct InfoFields {
+    /// The encoded `AlgorithmIdentifier`.
+    pub(crate) algorithm: Vec<u8>,
+    /// The content of the bit string.
+    pub(crate) key: Vec<u8>,
+}
+
 /// A public key that borrows its components. All numbers are big-endian.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PublicKey<'a> {
@@ -77,8 +87,8 @@ pub enum PublicKey<'a> {
 }
 
 impl<'a> PublicKey<'a> {
-    /// Parses a `SubjectPublicKeyInfo`. Returns `None` if `info` is malformed, or if its algorithm has no
-    /// reference PEM.
+    /// Parses a `SubjectPublicKeyInfo`. Returns `None` if `info` is malformed, or if its algorithm isn't an
+    /// [`Algorithm`].
     pub fn from_info(info: &'a [u8]) -> Option<Self> {
         let SubjectPublicKeyInfoRef { algorithm, subject_public_key } = Decode::from_der(info).ok()?;
         Self::from_fields(algorithm, subject_public_key.as_bytes()?)
@@ -107,13 +117,11 @@ impl<'a> PublicKey<'a> {
 
     /// Encodes the key as a `SubjectPublicKeyInfo`.
     pub fn to_info(&self) -> Vec<u8> {
-        let (algorithm, key) = self.to_fields();
+        let InfoFields { algorithm, key } = self.to_fields();
         sequence(&[&algorithm, &bit_string(&key)])
     }
 
-    /// Returns the two fields of the key's `SubjectPublicKeyInfo`: the encoded `AlgorithmIdentifier`, and the
-    /// content of the bit string.
-    pub(crate) fn to_fields(self) -> (Vec<u8>, Vec<u8>) {
+    pub(crate) fn to_fields(self) -> InfoFields {
         let (parameters, key) = match self {
             Self::Rsa { modulus, exponent } => {
                 (NULL.to_vec(), sequence(&[&unsigned(modulus), &unsigned(exponent)]))
@@ -121,6 +129,6 @@ impl<'a> PublicKey<'a> {
             Self::Ec { curve, point } => (oid(curve), point.to_vec()),
             Self::Bytes { key, .. } => (Vec::new(), key.to_vec()),
         };
-        (self.algorithm().identifier(&parameters), key)
+        InfoFields { algorithm: self.algorithm().identifier(&parameters), key }
     }
 }

@@ -1,16 +1,19 @@
-//! Strongroom's own format for reference PEMs, which only its OpenSSL provider can load.
+//! Strongroom's own format for reference PEMs (key files that refer to a key in a cluster). Only Strongroom's
+//! OpenSSL provider can load this format.
 //!
 //! The file is a `PrivateKeyInfo` (RFC 5208). Its private key is an OCTET STRING that contains a placeholder
 //! in the [`Layout::EC`] layout, followed by the public key.
 //!
-//! A real RSA or EC key has a SEQUENCE in that place, and a real Ed25519 or ML-DSA key has a different
-//! length. Without the provider, OpenSSL therefore rejects the file instead of signing with the placeholder.
+//! A real RSA or EC key has a SEQUENCE instead of that OCTET STRING, and a real Ed25519 or ML-DSA key has a
+//! different length. Without the provider, OpenSSL therefore rejects the file instead of signing with the
+//! placeholder.
 
 use x509_cert::der::asn1::{AnyRef, OctetStringRef};
 use x509_cert::der::{self, Decode, Reader};
 use x509_cert::spki::AlgorithmIdentifierRef;
 
 use crate::der::{INTEGER, OCTET_STRING, element, sequence};
+use crate::public_key::InfoFields;
 use crate::{Encoded, Layout, PublicKey};
 
 const PLACEHOLDER_LEN: usize = 32;
@@ -18,11 +21,12 @@ const PLACEHOLDER_LEN: usize = 32;
 /// Encodes the reference PEM for the private key with the given `SubjectPublicKeyInfo` and handle. Returns
 /// `None` if the key's type has no reference PEM.
 pub fn encode(public_key_info: &[u8], handle: u64) -> Option<Encoded> {
-    let (algorithm, public_key) = PublicKey::from_info(public_key_info)?.to_fields();
+    let InfoFields { algorithm, key: public_key } = PublicKey::from_info(public_key_info)?.to_fields();
     let placeholder = Layout::EC.number(handle, PLACEHOLDER_LEN)?;
     let private = element(OCTET_STRING, &[placeholder, public_key].concat());
 
-    let der = sequence(&[&element(INTEGER, &[0]), &algorithm, &element(OCTET_STRING, &private)]);
+    let version = element(INTEGER, &[0]);
+    let der = sequence(&[&version, &algorithm, &element(OCTET_STRING, &private)]);
     Some(Encoded { label: "PRIVATE KEY", der })
 }
 

@@ -9,7 +9,8 @@ fn main() {
         return;
     }
 
-    // Java closes a library when it garbage-collects the library's class loader. The code must stay mapped,
-    // because each thread that has used the library runs its thread-local destructors when the thread exits.
+    // `nodelete` keeps the code mapped after Java has closed the library, which Java does when it collects
+    // the library's class loader. Threads that have used the library still run its thread-local destructors
+    // when they exit.
     println!("cargo::rustc-cdylib-link-arg=-Wl,-z,nodelete");
 }

@@ -16,14 +16,15 @@ use crate::message::{Reader, Writer, malformed};
 /// A command from Java.
 #[derive(Clone, Copy)]
 enum Command {
-    /// The equivalent of a PKCS#11 function. Fault plans and recordings see the command as a call of that
-    /// function, whereas they don't see the other commands.
+    /// The equivalent of a PKCS#11 function. Fault plans (which inject failures) and recordings (which log
+    /// calls) treat the command as a call of that function. They don't see the other commands.
     Pkcs11(Function),
     /// Opens a connection.
     Open,
     /// Closes a connection.
     Close,
-    /// Imports a temporary key that the application didn't request.
+    /// Imports a temporary key that the Java provider needs for one operation, and that the application never
+    /// sees.
     Borrow,
     /// Deletes a session key that the application never received.
     Discard,
@@ -72,7 +73,8 @@ pub(crate) fn execute(message: &[u8]) -> Result<Writer> {
         }
         Command::Pkcs11(Function::C_FindObjects) => {
             let keys = connections::get(id)?.find(&message.template()?)?;
-            Ok(keys.iter().fold(Writer::success().number(keys.len() as u64), Writer::key))
+            let response = Writer::success().number(keys.len() as u64);
+            Ok(keys.iter().fold(response, Writer::key))
         }
         _ => encode_response(send(&*connections::get(id)?, command, message)?),
     }
@@ -91,9 +93,9 @@ fn send(connection: &Connection, command: Command, message: Reader<'_>) -> Resul
         _ => None,
     };
 
-    // The client can batch only requests that use the default rules, those of the PKCS#11 library. The
-    // frequent operations therefore use the JCE provider's rules only if Java reports that the mechanism
-    // needs them.
+    // A node validates a request by the rules of either the PKCS#11 library or the JCE provider. The client
+    // can batch only requests with the PKCS#11 rules. So the frequent operations use those rules, unless a
+    // flag at the end of the message says that the mechanism needs the JCE rules.
     let needs_jce_rules = match request {
         Request::Sign { .. } | Request::Verify { .. } => message.flag()?,
         Request::Encrypt(_) | Request::Decrypt(_) => false,
@@ -112,7 +114,8 @@ struct RequestParser<'a> {
 }
 
 impl RequestParser<'_> {
-    /// Reads the request for a command. The order of the fields below is their order in the message.
+    /// Reads the request for a command. Here and in [`Self::pkcs11_request`], the fields of each request must
+    /// be listed in the order in which they appear in the message.
     fn request(&mut self, command: Command) -> Result<Request> {
         match command {
             Command::Pkcs11(function) => self.pkcs11_request(function),
@@ -200,6 +203,7 @@ fn encode_response(response: Response) -> Result<Writer> {
         Response::Object(_) | Response::Pair { .. } | Response::Derived { .. } => {
             response.objects().fold(writer, Writer::key)
         }
+        // Only `Command::Read` requests attributes, and it requests exactly one.
         Response::Answers(attributes) => match attributes.as_slice() {
             [AttributeResult::Value(Value::Bytes(bytes))] => writer.bytes(bytes),
             [AttributeResult::Value(Value::Bool(flag))] => writer.bytes(&[u8::from(*flag)]),

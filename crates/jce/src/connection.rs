@@ -12,15 +12,16 @@ use strongroom_wire::{ClusterInfo, Extras, Login, Request, Response};
 /// A connection to one cluster. Any number of threads may use it.
 pub(crate) struct Connection {
     user: CryptoUser,
-    /// The cluster as it was when the connection was opened. Java keeps key handles, which would mean other
-    /// keys in another cluster, so the connection fails if this cluster is replaced.
+    /// The cluster as it was when the connection was opened. The connection fails if another cluster replaces
+    /// this one, because the key handles that Java keeps would refer to different keys.
     pub(crate) cluster: Arc<ClusterInfo>,
-    /// The PIN with which the connection logged in when it was opened.
+    /// The PIN for an implicit login, which happens when the connection is opened instead of through the
+    /// provider's method `login`.
     implicit_pin: Option<Blob>,
 }
 
 impl Connection {
-    /// Connects to a cluster, and logs in if there is a PIN.
+    /// Connects to a cluster, and logs in if `implicit_pin` is given.
     pub(crate) fn open(config: ClusterConfig, implicit_pin: Option<Blob>) -> Result<Self> {
         let client = Client::new(config).log_to(process_log::write_client_message);
         let cluster = client.probe()?;
@@ -40,12 +41,16 @@ impl Connection {
 
     /// Returns whether this connection can be reused instead of calling [`Self::open`] with these arguments.
     /// The connection must have the same settings, still reach the same cluster, and still be logged in if
-    /// there is a PIN.
+    /// `implicit_pin` is given.
     pub(crate) fn is_reusable(&self, config: &ClusterConfig, implicit_pin: Option<&Blob>) -> bool {
         self.config() == config
             && self.implicit_pin.as_ref() == implicit_pin
             && self.user.check_cluster().is_ok()
-            && (implicit_pin.is_none() || self.user.client().identity().is_some())
+            && (implicit_pin.is_none() || self.is_logged_in())
+    }
+
+    fn is_logged_in(&self) -> bool {
+        self.user.client().identity().is_some()
     }
 
     pub(crate) fn config(&self) -> &ClusterConfig {
@@ -56,6 +61,7 @@ impl Connection {
     pub(crate) fn log_in(&self, pin: &[u8]) -> Result<()> {
         let (user, password) = split_pin(pin, ReturnCode::PIN_INCORRECT)?;
         self.user.log_in(Login { role: Role::CryptoUser, user, password }).map_err(|error| match error {
+            // An explicit login reports a wrong password as such, which `to_java_error` wouldn't.
             CallError::Login(error) => error,
             error => self.to_java_error(error),
         })
@@ -66,8 +72,8 @@ impl Connection {
         self.user.log_out().map_err(|error| self.to_java_error(error))
     }
 
-    /// Sends a request that uses `keys`, and has the node apply the rules of `library`. If `call` is given,
-    /// fault plans and recordings see the request as that call.
+    /// Sends a request to a node that has `keys`. The node validates the request by the rules of `library`.
+    /// If `call` is given, fault plans and recordings treat the request as that PKCS#11 call.
     pub(crate) fn send(
         &self,
         call: Option<Call<'_>>,
@@ -90,8 +96,8 @@ impl Connection {
 
     /// Converts the error of a call for Java.
     ///
-    /// Only the provider's method `login` may throw a `LoginException`. If an automatic login fails during
-    /// any other call, the error is therefore `CKR_USER_NOT_LOGGED_IN`.
+    /// Any call may log in again automatically, but only the provider's method `login` may throw a
+    /// `LoginException`. A rejected password is therefore reported as `CKR_USER_NOT_LOGGED_IN`.
     fn to_java_error(&self, error: CallError) -> Error {
         match error {
             CallError::Login(Error {

@@ -21,16 +21,19 @@ type Table = BTreeMap<u64, Arc<Connection>>;
 static CONNECTIONS: RwLock<Table> = RwLock::new(BTreeMap::new());
 static LAST_ID: AtomicU64 = AtomicU64::new(0);
 
-/// Executes the command `open` from `Connections.java`. The connection with the ID `previous_id` is reused if
-/// it's still usable and its settings haven't changed.
+/// Executes the command `open` from `Connections.java`, and responds with the connection's ID and properties.
+/// The connection with the ID `previous_id` is reused if it's still usable and its settings haven't changed.
 pub(crate) fn open(previous_id: u64, message: &mut Reader<'_>) -> Result<Writer> {
     process_log::set_up();
     trace_file::set_up();
 
     let is_configured_in_code = message.flag()?;
     let mut config = if is_configured_in_code { read_config(message)? } else { load_config_file(message)? };
+    // Java can enable these two options, but can't disable them.
     config.clear_key_extraction |= message.flag()?;
     config.ecdh_without_kdf |= message.flag()?;
+
+    // Open the log and the recording now, in case the process later loses access to their paths.
     strongroom_client::hold_output_files();
 
     let pin = Some(message.blob()?).filter(|pin| !pin.is_empty());
@@ -46,7 +49,8 @@ pub(crate) fn open(previous_id: u64, message: &mut Reader<'_>) -> Result<Writer>
     Ok(describe(id, &connection))
 }
 
-/// Writes the properties of a connection that the constructor in `Hsm.java` reads.
+/// Writes the properties of a connection that the constructor in `Hsm.java` reads. They include the cluster's
+/// profile (its set of rules) and its quirks (the behaviors of CloudHSM that are turned on).
 fn describe(id: u64, connection: &Connection) -> Writer {
     let config = connection.config();
     let settings = connection.cluster.profile_settings();
@@ -79,8 +83,8 @@ fn lock_table() -> RwLockWriteGuard<'static, Table> {
     CONNECTIONS.write().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns the first cluster in the configuration file that the message names. If the message names no file,
-/// the default locations are searched.
+/// Loads the configuration file that the message names, applies its logging settings, and returns its first
+/// cluster. If the message names no file, the default locations are searched.
 fn load_config_file(message: &mut Reader<'_>) -> Result<ClusterConfig> {
     let config = match message.optional_string()? {
         Some(file) => Config::from_file(Path::new(&file))?,
@@ -93,11 +97,13 @@ fn load_config_file(message: &mut Reader<'_>) -> Result<ClusterConfig> {
     Ok(config.clusters.into_iter().next().expect("a file without a cluster is refused"))
 }
 
-/// Reads the configuration that an application has built as a `CloudHsmProviderConfig`.
+/// Reads the configuration that an application has built as a `CloudHsmProviderConfig`, and applies its
+/// logging settings.
 fn read_config(message: &mut Reader<'_>) -> Result<ClusterConfig> {
     let name = message.required_string()?;
     let ca = PathBuf::from(message.required_string()?);
-    let availability = if message.flag()? { Availability::ByProfile } else { Availability::OneNode };
+    let checks_availability = message.flag()?;
+    let availability = if checks_availability { Availability::ByProfile } else { Availability::OneNode };
 
     let node_count: usize = message.number()?;
     let mut nodes = Vec::new();
@@ -113,8 +119,8 @@ fn read_config(message: &mut Reader<'_>) -> Result<ClusterConfig> {
     });
 
     let tls = Tls::load(TlsFiles { ca, own: None, tls12: false }).map_err(|error| {
-        let advice = "give withHsmCAFilePath the certificate of the CA that signed the cluster's";
-        Error::new(ReturnCode::GENERAL_ERROR, format!("{error}: {advice}"))
+        let hint = "give withHsmCAFilePath the certificate of the CA that signed the cluster's";
+        Error::new(ReturnCode::GENERAL_ERROR, format!("{error}: {hint}"))
     })?;
     Ok(ClusterConfig { tls: Some(tls), availability, ..ClusterConfig::new(name, nodes) })
 }

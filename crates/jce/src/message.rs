@@ -10,9 +10,11 @@ use strongroom_model::{
     Value,
 };
 
-/// The type of the first usage attribute. In a key's usage mask, the bit for an attribute is the attribute's
-/// type minus this value.
+/// The first of the attributes that allow a usage of a key. In a key's usage mask, the bit position of an
+/// attribute is its type minus this value.
 const FIRST_USAGE: u64 = AttributeType::ENCRYPT.0;
+/// The key type that is sent for an object that has none.
+const NO_KEY_TYPE: u64 = u64::MAX;
 
 /// The unread part of a message from Java. Each method consumes one value.
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
@@ -103,7 +105,7 @@ impl Writer {
     pub(crate) fn key(self, key: &ObjectInfo) -> Self {
         self.number(key.handle.0)
             .number(key.class.to_ck())
-            .number(key.key_type.map_or(u64::MAX, KeyType::to_ck))
+            .number(key.key_type.map_or(NO_KEY_TYPE, KeyType::to_ck))
             .number(key.size)
             .number(key.token)
             .number(usage_mask(key.usage))

@@ -9,6 +9,8 @@ use crate::message::{Reader, malformed};
 
 /// The length of an AES-GCM tag in bits. AWS's provider supports no other length.
 const TAG_BITS: u8 = 128;
+/// The width of the AES-CTR counter in bits, which is the whole block.
+const COUNTER_BITS: u8 = 128;
 /// The length in bytes of the ephemeral AES key in `CKM_RSA_AES_KEY_WRAP`.
 const WRAPPING_KEY_LEN: u8 = 32;
 
@@ -20,7 +22,7 @@ impl Reader<'_> {
         let params = match kind.spec().ok_or_else(malformed)?.algorithm {
             Algorithm::AesCbc | Algorithm::DesCbc => Params::Iv(self.blob()?),
             Algorithm::AesCtr => {
-                Params::Ctr { bits: 128, block: self.bytes()?.try_into().map_err(|_| malformed())? }
+                Params::Ctr { bits: COUNTER_BITS, block: self.bytes()?.try_into().map_err(|_| malformed())? }
             }
             Algorithm::AesGcm => Params::Gcm { iv: self.blob()?, aad: self.blob()?, tag_bits: TAG_BITS },
             Algorithm::RsaPss => Params::Pss { hash: self.hash()?, mgf: self.hash()?, salt: self.number()? },
@@ -33,7 +35,8 @@ impl Reader<'_> {
             },
             Algorithm::Eddsa => Params::Eddsa { prehash: self.flag()?, context: Blob::new() },
             Algorithm::Ecdh => {
-                let kdf = if self.flag()? { Some(AgreementKdf::X963(self.hash()?)) } else { None };
+                let has_kdf = self.flag()?;
+                let kdf = if has_kdf { Some(AgreementKdf::X963(self.hash()?)) } else { None };
                 Params::Ecdh { kdf, shared: self.blob()?, public: self.blob()? }
             }
             Algorithm::KbkdfCounter => Params::Kbkdf(self.counter_kdf()?),
@@ -55,6 +58,7 @@ impl Reader<'_> {
             KbkdfField::Bytes(self.blob()?),
         ];
 
+        // Java always sends both byte strings. An empty one means that the field is absent.
         fields.retain(|field| !matches!(field, KbkdfField::Bytes(bytes) if bytes.is_empty()));
         Ok(Kbkdf { prf: Prf::Cmac, fields, iv: Blob::new(), further: Vec::new() })
     }

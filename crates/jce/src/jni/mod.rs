@@ -40,7 +40,7 @@ unsafe extern "system" fn Java_com_amazonaws_cloudhsm_jce_internal_Native_call(
 
     let response = respond(&bytes);
 
-    // For a response that doesn't fit into a Java array, the negative length makes the JVM raise an
+    // If the response is too long for a Java array, pass a negative length, so that the JVM raises an
     // exception.
     let len = jint::try_from(response.len()).unwrap_or(-1);
     // SAFETY: `env` is valid. If `array` isn't null, both the array and `response` have `len` bytes.

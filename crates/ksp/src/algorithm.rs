@@ -12,6 +12,10 @@ const ENCRYPTION_OPERATION: u32 = 0x04;
 const SIGNATURE_OPERATION: u32 = 0x10;
 /// The mask of all operations, from `NCRYPT_CIPHER_OPERATION` to `NCRYPT_KEY_DERIVATION_OPERATION`.
 const ALL_OPERATIONS: u32 = 0x7f;
+/// `NCRYPT_ASYMMETRIC_ENCRYPTION_INTERFACE`.
+const ENCRYPTION_INTERFACE: u32 = 3;
+/// `NCRYPT_SIGNATURE_INTERFACE`.
+const SIGNATURE_INTERFACE: u32 = 5;
 /// The DER tag of an OBJECT IDENTIFIER.
 const OBJECT_IDENTIFIER: u8 = 0x06;
 /// The public exponent of generated RSA keys, 65537.
@@ -29,6 +33,7 @@ pub enum Algorithm {
 /// One of the NIST curves P-256, P-384 and P-521.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Curve {
+    /// The CNG identifier of ECDSA on this curve.
     name: &'static str,
     bits: u32,
     /// The object identifier, without tag and length.
@@ -48,6 +53,7 @@ pub(crate) struct Lengths {
     /// The minimum length, which is also the default.
     pub(crate) min: u32,
     pub(crate) max: u32,
+    /// The step between two lengths, or 0 if there is only one length.
     pub(crate) increment: u32,
 }
 
@@ -76,7 +82,7 @@ impl Algorithm {
     /// Returns the mask of operations under which the algorithm is listed.
     ///
     /// The provider doesn't decrypt, but RSA is listed under encryption anyway. A caller that requests a
-    /// certificate for key encipherment may look for it there.
+    /// certificate for key encipherment may look only at the encryption algorithms.
     pub const fn operations(self) -> u32 {
         match self {
             Self::Rsa => ENCRYPTION_OPERATION | SIGNATURE_OPERATION,
@@ -108,12 +114,11 @@ impl Algorithm {
         }
     }
 
-    /// Returns the algorithm's CNG class: `NCRYPT_ASYMMETRIC_ENCRYPTION_INTERFACE` or
-    /// `NCRYPT_SIGNATURE_INTERFACE`.
+    /// Returns the algorithm's CNG class.
     pub const fn class(self) -> u32 {
         match self {
-            Self::Rsa => 3,
-            Self::Ecdsa(_) => 5,
+            Self::Rsa => ENCRYPTION_INTERFACE,
+            Self::Ecdsa(_) => SIGNATURE_INTERFACE,
         }
     }
 

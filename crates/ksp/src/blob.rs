@@ -1,4 +1,6 @@
 //! Exports public keys in Windows' formats `BCRYPT_RSAKEY_BLOB` and `BCRYPT_ECCKEY_BLOB`.
+//!
+//! Both consist of four magic bytes, a header of little-endian `DWORD`s, and the key's big-endian numbers.
 
 use strongroom_reference_pem::PublicKey;
 
@@ -26,7 +28,8 @@ pub(crate) fn encode(key: PublicKey<'_>, blob_type: &str) -> Result<Vec<u8>> {
         && let Algorithm::Ecdsa(curve) = algorithm
         && let PublicKey::Ec { point: [UNCOMPRESSED, coordinates @ ..], .. } = key
     {
-        let header = encode_dwords(&[dword_len(coordinates) / 2]);
+        let coordinate_len = dword_len(coordinates) / 2;
+        let header = encode_dwords(&[coordinate_len]);
         return Ok([curve.magic, &header[..], coordinates].concat());
     }
 

@@ -9,9 +9,19 @@ use strongroom_wire::Login;
 
 use crate::error::{KspError, Result};
 
-/// The places to search, in order, as pairs of an environment variable and the target name of a generic
-/// credential. The first pair is that of AWS's Client SDK 5, and the second that of Client SDK 3.
-const SOURCES: [(&str, &str); 2] = [("CLOUDHSM_PIN", "CLOUDHSM_PIN"), ("n3fips_password", "cloudhsm_client")];
+/// The places where one version of AWS's client looks for credentials.
+struct Source {
+    /// The name of an environment variable.
+    variable: &'static str,
+    /// The target name of a generic credential.
+    target: &'static str,
+}
+
+/// The sources in search order: that of AWS's Client SDK 5, then that of Client SDK 3.
+const SOURCES: [Source; 2] = [
+    Source { variable: "CLOUDHSM_PIN", target: "CLOUDHSM_PIN" },
+    Source { variable: "n3fips_password", target: "cloudhsm_client" },
+];
 
 /// A generic credential from the Windows Credential Manager.
 pub struct GenericCredential {
@@ -44,12 +54,15 @@ impl Credentials {
         read_variable: impl Fn(&str) -> Option<Blob>,
         read_stored: impl Fn(&str) -> Option<GenericCredential>,
     ) -> Result<Self> {
-        for (variable, target) in SOURCES {
+        for Source { variable, target } in SOURCES {
             if let Some(pin) = read_variable(variable) {
-                return Self::new(format!("the variable {variable}"), parse_pin(&pin));
+                return Self::from_parsed(format!("the variable {variable}"), parse_pin(&pin));
             }
             if let Some(credential) = read_stored(target) {
-                return Self::new(format!("the generic credential {target}"), parse_stored(&credential));
+                return Self::from_parsed(
+                    format!("the generic credential {target}"),
+                    parse_stored(&credential),
+                );
             }
         }
 
@@ -60,7 +73,7 @@ impl Credentials {
         ))
     }
 
-    fn new(source: String, login: std::result::Result<Login, ParseError>) -> Result<Self> {
+    fn from_parsed(source: String, login: std::result::Result<Login, ParseError>) -> Result<Self> {
         let login = login.map_err(|error| KspError::Fail(format!("{source} is wrong: {error}")))?;
         Ok(Self { login, source })
     }

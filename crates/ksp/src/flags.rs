@@ -2,6 +2,8 @@
 
 use crate::error::{KspError, Result};
 
+/// The empty set of flags.
+pub const NONE: u32 = 0;
 /// `NCRYPT_PAD_PKCS1_FLAG`: an RSA signature uses PKCS#1 v1.5 padding.
 pub const PAD_PKCS1: u32 = 0x2;
 /// `NCRYPT_PAD_PSS_FLAG`: an RSA signature uses PSS padding.

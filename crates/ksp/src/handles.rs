@@ -32,8 +32,8 @@ impl<T> Handles<T> {
         self.lock().get(&handle).cloned().ok_or(KspError::InvalidHandle)
     }
 
-    /// Frees a handle, and returns its object. The caller drops the object after the table is unlocked,
-    /// because dropping a key may wait for a node.
+    /// Frees a handle, and returns its object. The object is returned so that it's dropped after the table is
+    /// unlocked, because dropping a key may wait for a node.
     pub fn remove(&self, handle: usize) -> Result<Arc<T>> {
         self.lock().remove(&handle).ok_or(KspError::InvalidHandle)
     }

@@ -1,7 +1,7 @@
 //! The provider's requests to the cluster: logging in, and finding, generating, using and deleting keys.
 //!
-//! Fault plans and recordings see a request only if it's sent with a [`Call`], which names the equivalent
-//! PKCS#11 function.
+//! Fault plans (which inject failures) and recordings (which log calls) see a request only if it's sent with
+//! a [`Call`], which names the equivalent PKCS#11 function. The provider's internal requests have none.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -24,9 +24,9 @@ use crate::padding::Scheme;
 /// The DER tag of an OCTET STRING.
 const OCTET_STRING: u8 = 0x04;
 
-/// All logins of this process. A login is never removed, because it remembers whether the cluster has
-/// rejected its password, and then doesn't retry that password.
-static LOGINS: Mutex<Vec<Arc<Hsm>>> = Mutex::new(Vec::new());
+/// All connections of this process. A connection is never removed. It remembers whether the cluster has
+/// rejected its password, so that the password isn't retried.
+static CONNECTIONS: Mutex<Vec<Arc<Hsm>>> = Mutex::new(Vec::new());
 
 /// The connection to a cluster, as one crypto user.
 pub(crate) struct Hsm {
@@ -44,6 +44,13 @@ pub(crate) struct Description {
     pub(crate) public_key_info: Vec<u8>,
 }
 
+/// The mechanism and the templates with which a key pair is generated.
+pub(crate) struct KeyPairRequest {
+    pub(crate) mechanism: Mechanism,
+    pub(crate) public: Attributes,
+    pub(crate) private: Attributes,
+}
+
 /// A private key in the cluster. If the key is a session key, dropping this value deletes the key.
 pub(crate) struct HsmKey {
     pub(crate) description: Description,
@@ -56,8 +63,8 @@ enum Locator {
     /// A token key is found by its attributes, which stay the same when the cluster is restored from a
     /// backup.
     Token(KeyQuery),
-    /// A session key is known only by its handle. If the cluster's serial number changes, the handle may
-    /// refer to another key.
+    /// A session key is known only by its handle, which is valid in the cluster with this serial number. In a
+    /// cluster that replaces that one, the handle may refer to another key.
     Session { handle: Handle, serial: Option<String> },
 }
 
@@ -89,15 +96,15 @@ impl Hsm {
     }
 
     fn get_or_create(config: ClusterConfig, login: Login) -> Arc<Self> {
-        let mut logins = LOGINS.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(existing) = logins.iter().find(|hsm| hsm.has_settings(&config, &login)) {
+        let mut connections = CONNECTIONS.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(existing) = connections.iter().find(|hsm| hsm.has_settings(&config, &login)) {
             return Arc::clone(existing);
         }
 
         let client = Client::new(config).log_to(process_log::write_client_message);
         let options = UserOptions { notifies_daemon: true, ..UserOptions::default() };
         let hsm = Arc::new(Self { user: CryptoUser::new(client, Some(login.clone()), options), login });
-        logins.push(Arc::clone(&hsm));
+        connections.push(Arc::clone(&hsm));
         hsm
     }
 
@@ -141,17 +148,18 @@ impl Hsm {
         Ok(HsmKey { description, hsm: Arc::clone(self), locator })
     }
 
-    /// Generates a key pair from a mechanism and the templates of the public and the private key.
+    /// Generates a key pair, and returns its private key.
     ///
-    /// If other keys have the same name, they are deleted if `overwrite` is true, and otherwise the call
-    /// fails with [`KspError::Exists`]. After any failure, the new pair is deleted again.
+    /// Other keys with the same name are deleted if `overwrite` is true. Otherwise they make the call fail
+    /// with [`KspError::Exists`]. After any failure, the new pair is deleted again.
     pub(crate) fn generate(
         self: &Arc<Self>,
-        (mechanism, public, private): (Mechanism, Attributes, Attributes),
+        request: KeyPairRequest,
         name: Option<&str>,
         overwrite: bool,
     ) -> Result<HsmKey> {
-        let (public, private) = self.user.generate_key_pair(mechanism, public, private)?;
+        let (public, private) =
+            self.user.generate_key_pair(request.mechanism, request.public, request.private)?;
 
         // Duplicates are handled after the generation, because the cluster allows equal labels, and another
         // process may have taken the name meanwhile. This order also keeps the old key if the generation
@@ -166,7 +174,8 @@ impl Hsm {
         if result.is_err() {
             self.discard(private.handle);
         }
-        // The public half of a session key is never used, because `HsmKey::verify` imports a copy of its own.
+        // The public half of a session key is deleted even on success. It's never used, because
+        // `HsmKey::verify` imports a copy of its own.
         if result.is_err() || !public.token {
             self.discard(public.handle);
         }
@@ -189,6 +198,7 @@ impl Hsm {
     }
 
     fn read_attributes(&self, handle: Handle) -> Result<KeyAttributes> {
+        // `PUBLIC_HALF` is the `SubjectPublicKeyInfo`, which nodes return under this type with every profile.
         let request =
             Request::GetAttributes { handle, types: vec![A::LABEL, A::PUBLIC_HALF, A::EXTRACTABLE] };
         let values = self.send(None, handle, &request)?.into_attributes().map_err(CallError::from)?;
@@ -234,7 +244,7 @@ impl Hsm {
         Ok(self.user.send(call, request, options)?)
     }
 
-    /// Returns the serial number of the cluster that the client has last reached.
+    /// Returns the serial number of the cluster that the client reached most recently.
     fn serial(&self) -> Option<String> {
         self.user.client().cluster().map(|cluster| cluster.serial.clone())
     }
@@ -256,7 +266,8 @@ impl HsmKey {
         let operation = Operation { key: handle, mechanism, data: digest.into() };
         let response = self.hsm.send(Some(call), handle, &Request::Sign { operation, digested })?;
 
-        // If another cluster has replaced the original one, the signature may come from a different key.
+        // If another cluster has replaced the original one, the signature may come from a different key, so
+        // it's discarded.
         if self.hsm.serial() != *serial {
             return Err(KspError::BadKeyset);
         }
@@ -313,6 +324,7 @@ impl HsmKey {
 
 impl Drop for HsmKey {
     fn drop(&mut self) {
+        // If the cluster has been replaced, the handle may refer to another key, which must not be deleted.
         if let Locator::Session { handle, serial } = &self.locator
             && self.hsm.serial() == *serial
         {
@@ -325,8 +337,8 @@ fn token_key_template(class: ObjectClass) -> Attributes {
     Attributes::new().with(A::CLASS, class.to_ck()).with(A::TOKEN, true)
 }
 
-/// Returns the template that finds the public or the private key of a pair. Nodes can search by
-/// `CKA_PUBLIC_KEY_INFO` with every profile.
+/// Returns the template that finds the public or the private key of a pair. It works with every cluster
+/// profile, because nodes can search by `CKA_PUBLIC_KEY_INFO` even if applications can't read the attribute.
 fn key_pair_template(class: ObjectClass, label: &[u8], public_key_info: &[u8]) -> Attributes {
     token_key_template(class).with(A::LABEL, label).with(A::PUBLIC_KEY_INFO, public_key_info)
 }

@@ -1,4 +1,8 @@
 //! The object that an `NCRYPT_KEY_HANDLE` refers to.
+//!
+//! Windows creates a key in three steps: the caller creates the object, sets its properties, and *finalizes*
+//! it, which generates the key pair. A key without a name is *ephemeral*, and lasts only as long as its
+//! handle.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -67,13 +71,13 @@ impl Key {
 
     /// Deletes a named key from the cluster. An ephemeral key is deleted when its handle is freed.
     pub fn delete(&self, flags: u32) -> Result<()> {
-        flags::check(flags, 0)?;
+        flags::check(flags, flags::NONE)?;
         self.finalized.get().map_or(Ok(()), HsmKey::delete)
     }
 
     /// Exports the public key as a blob of the given type, such as `RSAPUBLICBLOB`.
     pub fn export(&self, blob_type: &str, flags: u32) -> Result<Vec<u8>> {
-        flags::check(flags, 0)?;
+        flags::check(flags, flags::NONE)?;
         blob::encode(self.finalized_key()?.public_key(), blob_type)
     }
 

@@ -1,13 +1,14 @@
-//! The CNG properties of a key, and their translation to and from PKCS#11 attributes.
+//! A key's properties in Windows' Cryptography API: Next Generation (CNG), and their translation to and from
+//! PKCS#11 attributes.
 
 use std::collections::BTreeMap;
 
-use strongroom_model::{AttributeType as A, Attributes, Mechanism};
+use strongroom_model::{AttributeType as A, Attributes};
 
 use crate::algorithm::Algorithm;
 use crate::error::{KspError, Result};
 use crate::flags::{self, MACHINE_KEY, PERSIST, PERSIST_ONLY, SECURITY_INFORMATION};
-use crate::hsm::Description;
+use crate::hsm::{Description, KeyPairRequest};
 use crate::property::{DIALOG_PROPERTIES, decode_dword, encode_dwords, encode_string};
 
 // The flags of the property `Key Usage` (`NCRYPT_ALLOW_*`).
@@ -39,7 +40,9 @@ pub(crate) struct KeyProperties {
     bits: u32,
     usage: u32,
     export_policy: u32,
+    /// The property `Key Type`: [`MACHINE_KEY`] if the caller has passed that flag, and otherwise 0.
     key_type: u32,
+    /// Whether the key exists in the cluster.
     is_finalized: bool,
     /// The properties that the application has defined, and the security descriptor. The cluster doesn't
     /// store them, so they are lost when the handle is freed.
@@ -89,6 +92,7 @@ impl KeyProperties {
             "Key Type" => encode_dwords(&[self.key_type]),
             "Key Usage" => encode_dwords(&[self.usage]),
             "Length" | "PublicKeyLength" => encode_dwords(&[self.bits]),
+            // The fourth field is the default length.
             "Lengths" => encode_dwords(&[lengths.min, lengths.max, lengths.increment, lengths.min]),
             "Name" | "Unique Name" => encode_string(self.name.as_deref().ok_or(KspError::NotFound)?),
             "SignatureLength" => encode_dwords(&[self.algorithm.signature_len(self.bits)]),
@@ -106,17 +110,19 @@ impl KeyProperties {
 
         match name {
             "Export Policy" => {
-                self.export_policy = self.validate(value, |policy| policy & !ALL_EXPORTS == 0)?
+                self.export_policy = self.decode_setting(value, |policy| policy & !ALL_EXPORTS == 0)?
             }
-            "Key Usage" => self.usage = self.validate(value, |usage| usage & !ALLOW_ALL_USAGES == 0)?,
-            "Length" => self.bits = self.validate(value, |bits| self.algorithm.lengths().contains(bits))?,
+            "Key Usage" => self.usage = self.decode_setting(value, |usage| usage & !ALLOW_ALL_USAGES == 0)?,
+            "Length" => {
+                self.bits = self.decode_setting(value, |bits| self.algorithm.lengths().contains(bits))?
+            }
             _ => self.set_local(name, value, flags)?,
         }
         Ok(())
     }
 
     /// Decodes and checks the new value of a property that determines how the key is generated.
-    fn validate(&self, value: &[u8], is_supported: impl FnOnce(u32) -> bool) -> Result<u32> {
+    fn decode_setting(&self, value: &[u8], is_supported: impl FnOnce(u32) -> bool) -> Result<u32> {
         let value = decode_dword(value)?;
         if self.is_finalized {
             return Err(KspError::BadKeyState);
@@ -132,10 +138,13 @@ impl KeyProperties {
         if value.len() > MAX_VALUE_LEN {
             return Err(KspError::InvalidParameter);
         }
+        // The provider shows no dialogs, so their properties are accepted and dropped.
         if DIALOG_PROPERTIES.contains(&name) {
             return Ok(());
         }
-        if name != SECURITY_DESCRIPTOR && flags & PERSIST_ONLY == 0 {
+
+        let is_application_defined = flags & PERSIST_ONLY != 0;
+        if name != SECURITY_DESCRIPTOR && !is_application_defined {
             return Err(KspError::NotSupported);
         }
 
@@ -143,9 +152,8 @@ impl KeyProperties {
         Ok(())
     }
 
-    /// Returns the mechanism that generates the key pair, and the templates of the public and the private
-    /// key.
-    pub(crate) fn key_pair_request(&self) -> (Mechanism, Attributes, Attributes) {
+    /// Returns the request that generates a key pair with these properties.
+    pub(crate) fn key_pair_request(&self) -> KeyPairRequest {
         let (mechanism, public) = self.algorithm.key_pair_parameters(self.bits);
         let signs = self.allows(ALLOW_SIGNING);
 
@@ -156,22 +164,22 @@ impl KeyProperties {
             .with(A::SIGN, signs)
             .with(A::EXTRACTABLE, self.export_policy != 0);
 
-        match self.algorithm {
+        let (public, private) = match self.algorithm {
             Algorithm::Rsa => {
                 let decrypts = self.allows(ALLOW_DECRYPT);
-                (mechanism, public.with(A::ENCRYPT, decrypts), private.with(A::DECRYPT, decrypts))
+                (public.with(A::ENCRYPT, decrypts), private.with(A::DECRYPT, decrypts))
             }
-            Algorithm::Ecdsa(_) => {
-                (mechanism, public, private.with(A::DERIVE, self.allows(ALLOW_KEY_AGREEMENT)))
-            }
-        }
+            Algorithm::Ecdsa(_) => (public, private.with(A::DERIVE, self.allows(ALLOW_KEY_AGREEMENT))),
+        };
+        KeyPairRequest { mechanism, public, private }
     }
 
     const fn allows(&self, usage: u32) -> bool {
         self.usage & usage != 0
     }
 
-    /// Makes a named key a token key with that label, and an ephemeral key a session key.
+    /// Adds the key's name to a template. A named key becomes a token key whose label is the name. An
+    /// ephemeral key becomes a session key.
     fn with_name(&self, template: Attributes) -> Attributes {
         match &self.name {
             Some(name) => template.with(A::TOKEN, true).with(A::LABEL, name.as_bytes()),
@@ -204,7 +212,7 @@ mod tests {
 
     #[test]
     fn properties_become_attributes() {
-        let (_, public, private) = rsa(None).key_pair_request();
+        let KeyPairRequest { public, private, .. } = rsa(None).key_pair_request();
         assert_eq!(public.ulong(A::MODULUS_BITS), Some(2048));
         let flags =
             |key: &Attributes| [A::TOKEN, A::SIGN, A::DECRYPT, A::EXTRACTABLE].map(|flag| key.bool(flag));
@@ -215,7 +223,7 @@ mod tests {
         {
             key.set(name, &encode_dwords(&[value]), PERSIST).unwrap();
         }
-        let (_, public, private) = key.key_pair_request();
+        let KeyPairRequest { public, private, .. } = key.key_pair_request();
         assert_eq!(public.ulong(A::MODULUS_BITS), Some(3072));
         assert_eq!([public.bytes(A::LABEL), private.bytes(A::LABEL)], [Some(&b"ca"[..]); 2]);
         assert_eq!(flags(&private), [true, true, false, true].map(Some));

@@ -5,8 +5,8 @@
 //! [`provider::Provider`] opens or creates a [`key::Key`], and `hsm.rs` sends the requests of both to the
 //! cluster.
 //!
-//! Everything outside `abi/` compiles on every system. Those modules are public because their only caller,
-//! `abi/`, is missing on other systems, where private items would be reported as unused.
+//! Everything outside `abi/` compiles on every system. The modules that `abi/` uses are public, because
+//! `abi/` exists only on Windows, and elsewhere the compiler would report private items as unused.
 
 #![deny(unsafe_code)]
 

@@ -5,7 +5,8 @@ use strongroom_model::{Hash, Mechanism, MechanismType as M, Params};
 use crate::algorithm::Algorithm;
 use crate::error::{KspError, Result};
 
-/// The supported hashes: the CNG identifier, the hash, and the mechanism for PKCS#1 v1.5 with that hash.
+/// The supported hashes: Windows' (CNG) identifier, the hash, and the mechanism for PKCS#1 v1.5 with that
+/// hash.
 const HASHES: [(&str, Hash, M); 4] = [
     ("SHA1", Hash::Sha1, M::SHA1_RSA_PKCS),
     ("SHA256", Hash::Sha256, M::SHA256_RSA_PKCS),
@@ -73,8 +74,8 @@ impl Padding {
     }
 }
 
-/// Returns the hash with a CNG identifier, and its mechanism for PKCS#1 v1.5. Fails unless `digest` has the
-/// length of that hash.
+/// Looks up a hash by its CNG identifier, and returns it together with its mechanism for PKCS#1 v1.5. Fails
+/// unless `digest` has the length of that hash.
 fn find_hash(name: &str, digest: &[u8]) -> Result<(Hash, M)> {
     let (_, hash, kind) =
         HASHES.into_iter().find(|(known, ..)| *known == name).ok_or(KspError::NotSupported)?;

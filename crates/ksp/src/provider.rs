@@ -16,9 +16,11 @@ use crate::property::{DIALOG_PROPERTIES, USE_CONTEXT, encode_dwords, encode_stri
 pub const NAMES: [&str; 2] = ["CloudHSM Key Storage Provider", "Cavium Key Storage Provider"];
 
 /// `NCRYPT_MAX_KEY_NAME_LENGTH`, in UTF-16 code units.
-const MAX_NAME_LENGTH: u32 = 512;
+const MAX_NAME_LEN: u32 = 512;
 /// `NCRYPT_IMPL_HARDWARE_FLAG`: the provider reports that it keeps its keys in hardware.
 const HARDWARE: u32 = 1;
+/// The value with which a property says that a feature is supported.
+const SUPPORTED: u32 = 1;
 /// The provider's version, 1.0, with the major version in the high word.
 const VERSION: u32 = 1 << 16;
 
@@ -26,6 +28,7 @@ const VERSION: u32 = 1 << 16;
 pub struct Provider {
     name: &'static str,
     hsm: Arc<Hsm>,
+    /// The value of the property [`USE_CONTEXT`], which is stored only so that the caller can read it back.
     use_context: Mutex<Option<Vec<u8>>>,
 }
 
@@ -37,7 +40,7 @@ impl Provider {
         flags: u32,
         credentials: impl FnOnce() -> Result<Credentials>,
     ) -> Result<Self> {
-        flags::check(flags, 0)?;
+        flags::check(flags, flags::NONE)?;
         let name = NAMES
             .into_iter()
             .find(|known| name.is_none_or(|name| name.eq_ignore_ascii_case(known)))
@@ -54,9 +57,9 @@ impl Provider {
 
         Ok(match name {
             "Impl Type" => encode_dwords(&[HARDWARE]),
-            "Max Name Length" => encode_dwords(&[MAX_NAME_LENGTH]),
+            "Max Name Length" => encode_dwords(&[MAX_NAME_LEN]),
             "Name" => encode_string(self.name),
-            "Security Descr Support" => encode_dwords(&[1]),
+            "Security Descr Support" => encode_dwords(&[SUPPORTED]),
             USE_CONTEXT => self.use_context().clone().ok_or(KspError::NotFound)?,
             "Version" => encode_dwords(&[VERSION]),
             _ => return Err(KspError::NotSupported),
@@ -111,7 +114,8 @@ impl Provider {
         for found in self.hsm.find(None)? {
             let key = match self.hsm.open(&found) {
                 Ok(key) => key,
-                // `BadKeyset` means that another client has deleted the key since the search.
+                // Skip a key with an unsupported algorithm, and a key that another client has deleted since
+                // the search (`BadKeyset`).
                 Err(KspError::NotSupported | KspError::BadKeyset) => continue,
                 Err(error) => return Err(error),
             };
@@ -144,7 +148,6 @@ fn load_cluster_config() -> Result<ClusterConfig> {
 
 /// Checks that a key's name isn't empty or too long, and contains no null character.
 fn check_name(name: &str) -> Result<()> {
-    let is_valid =
-        (1..=MAX_NAME_LENGTH as usize).contains(&name.encode_utf16().count()) && !name.contains('\0');
+    let is_valid = (1..=MAX_NAME_LEN as usize).contains(&name.encode_utf16().count()) && !name.contains('\0');
     if is_valid { Ok(()) } else { Err(KspError::InvalidParameter) }
 }

@@ -14,6 +14,7 @@ use crate::error::{KspError, Result};
 /// The buffers that callers haven't freed yet, by the address that the caller received.
 static BUFFERS: Mutex<BTreeMap<usize, Buffer>> = Mutex::new(BTreeMap::new());
 
+/// The allocations behind one address that a caller has received.
 #[derive(Default)]
 struct Buffer {
     /// The memory that the caller sees. Its elements are `u64` so that it's aligned for any of the
@@ -61,6 +62,7 @@ pub(super) fn allocate_array<T: Copy>(build: impl FnOnce(&mut StringPool) -> Vec
 
 /// Starts an enumeration of `keys`, and returns the opaque state that the caller passes back to `EnumKeys`.
 pub(super) fn start_enumeration(keys: Vec<(String, Algorithm)>) -> *mut c_void {
+    // The word is never read. It only gives the state a unique address, which is its key in `BUFFERS`.
     let mut buffer = Buffer { words: vec![0], keys: Some(keys.into()), ..Buffer::default() };
     let start = buffer.words.as_mut_ptr();
     buffers().insert(start.addr(), buffer);

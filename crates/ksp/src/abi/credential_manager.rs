@@ -26,6 +26,7 @@ pub(super) fn read(target: &str) -> Option<GenericCredential> {
             let len = credential.CredentialBlobSize as usize;
             let stored = std::slice::from_raw_parts_mut(credential.CredentialBlob, len);
             password.extend(stored);
+            // Wipe Windows' copy of the password before it's freed.
             wipe(stored);
         }
 

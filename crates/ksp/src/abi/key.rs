@@ -136,7 +136,8 @@ pub(super) unsafe extern "system" fn sign(
         // SAFETY: the caller guarantees that `output` is null or holds `capacity` bytes, and that `len` is
         // null or writable.
         let mut output = unsafe { Output::new(output, capacity, len) }?;
-        if !output.reserve(key.signature_len()?)? {
+        output.report_len(key.signature_len()?)?;
+        if output.is_length_query() {
             return Ok(());
         }
 

@@ -93,28 +93,30 @@ impl Output<'_> {
         Ok(Self { start, capacity, len: unsafe { out_param(len) }? })
     }
 
-    /// Reports the result's length to the caller, and returns whether the caller also wants the result
-    /// itself. Fails if the caller's buffer is too small.
-    pub(super) fn reserve(&mut self, len: u32) -> Result<bool> {
+    /// Returns whether the caller only wants the result's length.
+    pub(super) fn is_length_query(&self) -> bool {
+        self.start.is_null()
+    }
+
+    /// Reports the result's length to the caller. Fails if the caller has passed a buffer that is too small.
+    pub(super) fn report_len(&mut self, len: u32) -> Result<()> {
         self.len.write(len);
 
-        if self.start.is_null() {
-            return Ok(false);
-        }
-        if len > self.capacity {
+        if !self.is_length_query() && len > self.capacity {
             return Err(KspError::BufferTooSmall);
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Reports the result's length, and copies the result if the caller has passed a buffer.
     pub(super) fn write(mut self, result: &[u8]) -> Result<()> {
         let len = u32::try_from(result.len()).map_err(|_| KspError::InternalError)?;
 
-        if self.reserve(len)? {
-            // SAFETY: `Output::new` requires that `start` is writable for `capacity` bytes, and `reserve` has
-            // checked that `start` isn't null and that the result fits. `result` is the provider's own
-            // memory, so the two don't overlap.
+        self.report_len(len)?;
+        if !self.is_length_query() {
+            // SAFETY: `start` isn't null, so `Output::new` requires that it's writable for `capacity` bytes.
+            // `report_len` has checked that the result fits. `result` is the provider's own memory, so the
+            // two don't overlap.
             unsafe { self.start.copy_from_nonoverlapping(result.as_ptr(), result.len()) };
         }
         Ok(())

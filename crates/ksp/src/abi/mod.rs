@@ -1,7 +1,8 @@
 //! The provider's C interface: the exports of the DLL, and the table of functions that `ncrypt.dll` calls.
 //!
-//! Handles and returned buffers are looked up in tables, so an invalid value is only an error. Every other
-//! pointer must be null, or valid as Microsoft documents for the corresponding `NCrypt` function.
+//! Handles and returned buffers are looked up in tables, so an invalid one causes an error instead of a
+//! crash. Every other pointer must be null, or valid as Microsoft documents for the corresponding `NCrypt`
+//! function.
 
 #![cfg(windows)]
 
@@ -34,8 +35,8 @@ use crate::provider::Provider;
 static PROVIDERS: Handles<Provider> = Handles::empty();
 static KEYS: Handles<Key> = Handles::empty();
 
-/// Creates a table entry that always returns `NTE_NOT_SUPPORTED`. The identifiers are type parameters, one
-/// for each argument of the entry, and the compiler infers the types from the table.
+/// Creates a table entry that always returns `NTE_NOT_SUPPORTED`. Pass one letter for each argument of the
+/// entry. The letters become type parameters, which the compiler infers from the table.
 macro_rules! not_supported {
     ($name:literal, $($argument:ident)+) => {{
         extern "system" fn unsupported<$($argument),+>($(_: $argument),+) -> HRESULT {
@@ -81,7 +82,7 @@ static TABLE: NCRYPT_KEY_STORAGE_FUNCTION_TABLE = NCRYPT_KEY_STORAGE_FUNCTION_TA
 // Checks at compile time that the export has the signature that Windows expects.
 const _: GetKeyStorageInterfaceFn = Some(GetKeyStorageInterface);
 
-/// Returns the provider's function table, which is the same for both of the provider's names.
+/// Returns the provider's function table. The provider is registered under two names, which share the table.
 ///
 /// # Safety
 ///
@@ -142,7 +143,7 @@ fn log_result(function: &str, result: &Result<()>) {
     match result {
         Ok(()) => process_log::write(Level::Trace, format_args!("{function} -> ERROR_SUCCESS")),
         Err(error) => {
-            // Only `NTE_FAIL` indicates a problem. Callers routinely provoke the other errors to find out
+            // Only `NTE_FAIL` is logged as an error. Callers routinely provoke the other codes to find out
             // which keys and properties exist.
             let level = if matches!(error, KspError::Fail(_)) { Level::Error } else { Level::Debug };
             process_log::write(level, format_args!("{function} -> {error}"));

@@ -31,7 +31,8 @@ pub(super) unsafe extern "system" fn open(handle: *mut usize, name: PCWSTR, flag
         let provider = Provider::open(name.as_deref(), flags, || {
             Credentials::find(read_variable, credential_manager::read)
         });
-        // The message is printed because the code `NTE_FAIL` doesn't show the user what to correct.
+        // Print the reason for a failure. The caller gets only `NTE_FAIL`, which doesn't show the user what
+        // to correct.
         if let Err(KspError::Fail(message)) = &provider {
             process_log::report_to_user(format_args!("the key storage provider can't be opened: {message}"));
         }
@@ -162,8 +163,8 @@ pub(super) unsafe extern "system" fn is_algorithm_supported(
     flags: u32,
 ) -> HRESULT {
     guard("IsAlgSupported", || {
-        PROVIDERS.get(provider)?;
-        flags::check(flags, 0)?;
+        PROVIDERS.get(provider)?; // Only validates the handle.
+        flags::check(flags, flags::NONE)?;
 
         // SAFETY: the caller guarantees that `name` is null or a terminated string.
         let name = unsafe { read_string(name) }?;
@@ -184,8 +185,8 @@ pub(super) unsafe extern "system" fn enumerate_algorithms(
     flags: u32,
 ) -> HRESULT {
     guard("EnumAlgorithms", || {
-        PROVIDERS.get(provider)?;
-        flags::check(flags, 0)?;
+        PROVIDERS.get(provider)?; // Only validates the handle.
+        flags::check(flags, flags::NONE)?;
 
         // SAFETY: the caller guarantees that `count` is null or writable.
         let count = unsafe { out_param(count) }?;

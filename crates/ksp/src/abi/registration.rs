@@ -1,5 +1,9 @@
-//! Registers the DLL with Windows as a key storage provider, under both of its names. An administrator runs
-//! these functions through `regsvr32`, after copying the DLL to `System32`.
+//! Registers the DLL with Windows as a key storage provider, under both [`NAMES`] that AWS's provider has
+//! had. An administrator runs these functions through `regsvr32`, after copying the DLL to `System32`.
+//!
+//! Each name takes two steps in Windows' Cryptography API: Next Generation (CNG). The first registers the DLL
+//! under the name. The second adds the name to a *context*, which lists the providers for each *function*,
+//! here key storage.
 
 use std::ptr::null_mut;
 
@@ -132,7 +136,7 @@ fn unregister(name: &str) -> Result<()> {
     check("BCryptUnregisterProvider", name, status)
 }
 
-/// Converts the status of a registration function to a result. Only a negative `NTSTATUS` is a failure.
+/// Checks the status that a registration function has returned. Only a negative `NTSTATUS` is a failure.
 fn check(function: &str, name: &str, status: NTSTATUS) -> Result<()> {
     if status < 0 {
         return Err(KspError::Fail(format!("{function} of {name:?} returned {status:#x}")));

@@ -9,12 +9,14 @@ fn main() {
         return;
     }
 
-    // By default, Rust takes its unwinder from libgcc_s, which small container images don't have.
+    // Link the unwinder statically. By default Rust takes it from libgcc_s, which small container images
+    // don't have.
     if std::env::var("CARGO_CFG_TARGET_ENV").is_ok_and(|environment| environment == "gnu") {
         println!("cargo::rustc-link-lib=static:-bundle,+whole-archive=gcc_eh");
     }
 
-    // Other engines and providers export the same symbols, which must not override this library's own.
+    // Bind the library's references to its own symbols. Other engines and providers export the same names,
+    // and would otherwise override them.
     println!("cargo::rustc-cdylib-link-arg=-Wl,-Bsymbolic");
 
     // The code must stay mapped after OpenSSL has closed the library, because keys still point to the

@@ -1,8 +1,9 @@
-//! An `EC_KEY_METHOD` that signs in the cluster for a reference PEM, and leaves software keys to OpenSSL.
+//! An `EC_KEY_METHOD` that signs in the cluster for a reference PEM, and leaves ordinary (software) keys to
+//! OpenSSL. A reference PEM is a key file whose private number is a placeholder for a key in a cluster.
 //!
-//! The engine handles all EC keys through this method. The provider needs the method for reference PEMs that
-//! its decoders never see: the method is a process-wide default, which OpenSSL's default provider uses in
-//! every library context.
+//! The engine handles all EC keys through this method. The provider needs it for reference PEMs that bypass
+//! the provider's decoders. The method still sees those keys because it's a process-wide default, which
+//! OpenSSL's default provider uses in every library context.
 
 use std::ffi::c_int;
 use std::ptr;
@@ -79,13 +80,13 @@ unsafe impl Sync for EcMethod {}
 static METHODS: [OnceLock<EcMethod>; MAX_COPIES] = [const { OnceLock::new() }; MAX_COPIES];
 
 macro_rules! callbacks {
-    ($($copy:literal)*) => {
-        [$((entry_point!(sign_sig => sign::<$copy>), entry_point!(compute_key => agree::<$copy>))),*]
+    ($($slot:literal)*) => {
+        [$((entry_point!(sign_sig => sign::<$slot>), entry_point!(compute_key => agree::<$slot>))),*]
     };
 }
 
 /// The callbacks for each slot of [`METHODS`]. No argument of a callback identifies the calling copy of
-/// OpenSSL, so each copy gets its own instances of the functions.
+/// OpenSSL, so each copy gets its own instances of the functions, with the slot's index built in.
 const CALLBACKS: [(Sign, Agree); MAX_COPIES] = callbacks!(0 1 2 3);
 
 impl EcMethod {
@@ -107,8 +108,8 @@ impl EcMethod {
         Err(Reason::Unsupported.because(format!("the program has more than {MAX_COPIES} copies of OpenSSL")))
     }
 
-    fn for_copy(copy: usize) -> &'static Self {
-        METHODS[copy].get().expect("OpenSSL gets a method only after it's stored")
+    fn in_slot(slot: usize) -> &'static Self {
+        METHODS[slot].get().expect("OpenSSL gets a method only after it's stored")
     }
 
     /// Copies OpenSSL's default method, and replaces its functions for signing and ECDH.
@@ -123,7 +124,8 @@ impl EcMethod {
             return Err(Error::from_openssl("EC_KEY_METHOD_new"));
         }
 
-        // OpenSSL's function for DER signatures is kept, because it calls the replaced `sign_sig`.
+        // Only `sign_sig` is replaced. OpenSSL's function for DER signatures can stay, because it calls
+        // `sign_sig`.
         let mut sign_to_der = ptr::null_mut();
         let mut sign_setup = ptr::null_mut();
         let mut software_sign = None;
@@ -161,8 +163,8 @@ impl EcMethod {
         unsafe {
             let private = (self.functions.EC_KEY_get0_private_key)(key);
 
-            // Every signature with a software key passes through here. Checking the leading bits first avoids
-            // copying the private number, which would add 2% to the signature's time.
+            // Every signature with a software key passes through here. A placeholder starts with a marker, so
+            // check for that first. Copying the whole private number would add 2% to the signature's time.
             if private.is_null() || !has_marker(&self.bignums.leading_bits(private).to_be_bytes()) {
                 return None;
             }
@@ -200,7 +202,8 @@ impl EcMethod {
     /// Encodes a point in the uncompressed form. Returns `None` unless the projective coordinate Z is 1, as
     /// it is in a point that OpenSSL has read from a file.
     ///
-    /// `EC_POINT_point2oct` would invert Z for every signature, which takes a fifth of the signature's time.
+    /// This avoids `EC_POINT_point2oct`, which would invert Z for every signature. That takes a fifth of the
+    /// signature's time.
     ///
     /// # Safety
     ///
@@ -267,14 +270,14 @@ fn incomplete_key_error() -> Error {
 ///
 /// `digest` must point to `len` bytes, and `key` must be a valid `EC_KEY`. `inverse` and `r` must each be
 /// null or a valid `BIGNUM`.
-unsafe fn sign<const COPY: usize>(
+unsafe fn sign<const SLOT: usize>(
     digest: *const u8,
     len: c_int,
     inverse: Opaque,
     r: Opaque,
     key: Opaque,
 ) -> Opaque {
-    let method = EcMethod::for_copy(COPY);
+    let method = EcMethod::in_slot(SLOT);
 
     // SAFETY: the caller guarantees that `key` is a valid `EC_KEY`.
     let Some(handle) = (unsafe { method.handle(key) }) else {
@@ -289,7 +292,7 @@ unsafe fn sign<const COPY: usize>(
         let digest = unsafe { slice_or_empty(digest, usize::try_from(len).unwrap_or(0)) };
 
         let reference = Reference { public_key_info, handle };
-        let signature = reference.sign(&Mechanism::plain(MechanismType::ECDSA), digest, false)?;
+        let signature = reference.sign(&Mechanism::plain(MechanismType::ECDSA), digest)?;
         method.to_ecdsa_sig(&signature)
     })
 }
@@ -301,13 +304,13 @@ unsafe fn sign<const COPY: usize>(
 ///
 /// `secret` and `len` must be valid for writes, `peer` must be a valid `EC_POINT`, and `key` a valid
 /// `EC_KEY`.
-unsafe fn agree<const COPY: usize>(
+unsafe fn agree<const SLOT: usize>(
     secret: *mut *mut u8,
     len: *mut usize,
     peer: Opaque,
     key: Opaque,
 ) -> c_int {
-    let method = EcMethod::for_copy(COPY);
+    let method = EcMethod::in_slot(SLOT);
 
     // SAFETY: the caller guarantees that `key` is a valid `EC_KEY`.
     if unsafe { method.handle(key) }.is_some() {

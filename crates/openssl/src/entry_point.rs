@@ -1,7 +1,9 @@
 //! Macros that generate every function that OpenSSL calls, so that each one is guarded against panics.
 //!
-//! A panic that unwinds into C aborts the process, and a system's `openssl.cnf` can load this library into
-//! every program. The crate's own functions are plain Rust: [`entry_points!`] declares the C signatures, and
+//! A panic that unwinds into C aborts the process. That could hit any program, because a system's
+//! `openssl.cnf` can load this library into all of them.
+//!
+//! The crate's own functions are plain Rust: [`entry_points!`] declares the C signatures, and
 //! [`entry_point!`] binds a Rust function to one of them. Binding a function with a different signature is a
 //! compile error.
 
@@ -12,7 +14,7 @@ use crate::error::Error;
 /// Declares the signatures of entry points. The value after `else` is returned to OpenSSL after a panic.
 ///
 /// - `fn name(..) -> R, else X;` creates a module `name` for use with [`entry_point!`]. `fn name = 7(..)`
-///   also defines the constant `NUMBER` in that module.
+///   also defines the constant `NUMBER` in that module, which is the function's ID in a dispatch table.
 /// - `export fn name(..) -> R, else X => function;` exports the symbol `name`, which calls `function`.
 macro_rules! entry_points {
     ($(fn $name:ident $(= $number:literal)? ($($argument:ident: $type:ty),*) -> $result:ty, else $failed:expr;)*) => {$(

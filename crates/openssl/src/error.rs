@@ -7,8 +7,8 @@ use strongroom_client::process_log::{self, Level};
 use strongroom_model::ReturnCode;
 use strongroom_wire::UnexpectedResponse;
 
-/// The maximum number of error messages that a process prints. Without a limit, the clients of a server could
-/// flood its standard error.
+/// The maximum number of error messages that a process prints. Without a limit, a server's clients could
+/// flood the server's standard error.
 const MAX_PRINTED_MESSAGES: usize = 32;
 
 /// The error of a call from OpenSSL.
@@ -78,8 +78,9 @@ impl Error {
         reason.because(format!("can't {action}: {error}"))
     }
 
-    /// Logs the error. An error that the user must correct is also printed, once per message, because many
-    /// programs discard OpenSSL's errors or show only the reason string.
+    /// Logs the error, and prints each distinct message once. The message is printed because many programs
+    /// discard OpenSSL's errors or show only the reason string. [`Reason::InvalidData`] is never printed,
+    /// because it isn't a setting that the user must correct.
     pub(crate) fn log(&self) {
         static PRINTED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 

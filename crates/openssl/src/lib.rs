@@ -4,7 +4,7 @@
 //! key, whose private number is a placeholder that contains the key's handle. Ordinary keys, called *software
 //! keys*, are left to OpenSSL.
 //!
-//! | part | job |
+//! | module | job |
 //! |---|---|
 //! | `engine/` | replaces the private operations of RSA and EC keys, in OpenSSL 1.1.1 to 3 |
 //! | `provider/` | loads reference PEMs as keys of its own, in OpenSSL 3 and later |

@@ -1,15 +1,16 @@
 //! The `cloudhsm` engine.
 //!
 //! The engine provides methods for RSA and EC keys. OpenSSL assigns a method to a key when it creates the
-//! key, so the default engine receives all keys of a program. The methods send the operations of a reference
-//! PEM to the cluster, and pass software keys on to OpenSSL's own methods.
+//! key, so the default engine receives all keys of a program. The methods leave ordinary (software) keys to
+//! OpenSSL. They use the cluster for a *reference PEM*, a key file whose private number is a placeholder for
+//! a key in the cluster.
 
 mod rsa;
 
 use std::ffi::{c_char, c_int, c_ulong, c_void};
 use std::sync::OnceLock;
 
-use self::rsa::RsaMethods;
+use self::rsa::{KeyGeneration, RsaMethods};
 use crate::ec_method::EcMethod;
 use crate::entry_point::{entry_point, entry_points};
 use crate::error::{Error, Reason, Result};
@@ -67,8 +68,10 @@ fn check_version(version: c_ulong) -> c_ulong {
     if version >= INTERFACE_VERSION { INTERFACE_VERSION } else { 0 }
 }
 
-/// Implements `bind_engine`, which OpenSSL calls after loading the library. `host` points to a `dynamic_fns`,
-/// whose first field is the address of a variable in OpenSSL, and so identifies the calling copy of OpenSSL.
+/// Implements `bind_engine`, which OpenSSL calls after loading the library.
+///
+/// `host` points to a `dynamic_fns`. Its first field is the address of a variable inside OpenSSL, which
+/// identifies the calling copy of OpenSSL.
 ///
 /// # Safety
 ///
@@ -133,7 +136,7 @@ impl Engine {
                 (functions.ENGINE_set_id)(structure, c"cloudhsm".as_ptr()),
                 (functions.ENGINE_set_name)(structure, c"CloudHSM OpenSSL Engine".as_ptr()),
                 (functions.ENGINE_set_init_function)(structure, entry_point!(engine_init => init)),
-                (functions.ENGINE_set_RSA)(structure, self.rsa.hsm_keygen),
+                (functions.ENGINE_set_RSA)(structure, self.rsa.with_cluster_keygen),
                 (functions.ENGINE_set_EC)(structure, self.ec.method),
             ]
         };
@@ -150,9 +153,11 @@ fn init(_structure: Opaque) -> c_int {
     let engine = engine();
     let status = engine.errors.guard_status(hsm::log_in);
 
-    // After a failed login, `openssl genrsa -engine cloudhsm` must fail rather than generate a software key.
-    let generate_in_hsm = status == 0;
-    engine.rsa.make_default(generate_in_hsm);
+    // If the login has failed, the default method must generate keys in the cluster. That makes
+    // `openssl genrsa -engine cloudhsm` fail, instead of silently generating a software key.
+    let is_logged_in = status != 0;
+    let key_generation = if is_logged_in { KeyGeneration::Software } else { KeyGeneration::Cluster };
+    engine.rsa.make_default(key_generation);
     engine.ec.make_default();
     status
 }

@@ -1,4 +1,7 @@
 //! The engine's `RSA_METHOD`: signatures, decryption and key generation.
+//!
+//! The method uses the cluster for a *reference PEM*, a key file whose private exponent is a placeholder for
+//! a key in the cluster. It leaves ordinary (software) keys to OpenSSL.
 
 use std::ffi::c_int;
 use std::ptr;
@@ -41,14 +44,21 @@ functions! {
     }
 }
 
+/// Where an `RSA_METHOD` generates new keys.
+#[derive(Clone, Copy)]
+pub(super) enum KeyGeneration {
+    Cluster,
+    Software,
+}
+
 /// The engine's two `RSA_METHOD`s, which differ only in key generation, and the OpenSSL functions that they
 /// replace.
 pub(super) struct RsaMethods {
     functions: Functions,
     /// The method that generates keys in the cluster.
-    pub(super) hsm_keygen: Opaque,
+    pub(super) with_cluster_keygen: Opaque,
     /// The method that leaves key generation to OpenSSL.
-    software_keygen: Opaque,
+    with_software_keygen: Opaque,
     software_sign: PrivateOperation,
     software_decrypt: PrivateOperation,
 }
@@ -62,27 +72,30 @@ impl RsaMethods {
         // check for null, and before any other code has them.
         unsafe {
             let default = (functions.RSA_get_default_method)();
-            let hsm_keygen = (functions.RSA_meth_dup)(default);
-            let software_keygen = (functions.RSA_meth_dup)(default);
+            let with_cluster_keygen = (functions.RSA_meth_dup)(default);
+            let with_software_keygen = (functions.RSA_meth_dup)(default);
 
-            for method in [hsm_keygen, software_keygen] {
+            for method in [with_cluster_keygen, with_software_keygen] {
                 if method.is_null() {
                     return Err(method_error());
                 }
                 (functions.RSA_meth_set_priv_enc)(method, entry_point!(private_op => sign));
                 (functions.RSA_meth_set_priv_dec)(method, entry_point!(private_op => decrypt));
             }
-            (functions.RSA_meth_set_keygen)(hsm_keygen, entry_point!(keygen => generate));
+            (functions.RSA_meth_set_keygen)(with_cluster_keygen, entry_point!(keygen => generate));
 
             let software_sign = (functions.RSA_meth_get_priv_enc)(default).ok_or_else(method_error)?;
             let software_decrypt = (functions.RSA_meth_get_priv_dec)(default).ok_or_else(method_error)?;
-            Ok(Self { functions, hsm_keygen, software_keygen, software_sign, software_decrypt })
+            Ok(Self { functions, with_cluster_keygen, with_software_keygen, software_sign, software_decrypt })
         }
     }
 
     /// Makes one of the two methods the default for new RSA keys that have no engine.
-    pub(super) fn make_default(&self, generate_in_hsm: bool) {
-        let method = if generate_in_hsm { self.hsm_keygen } else { self.software_keygen };
+    pub(super) fn make_default(&self, key_generation: KeyGeneration) {
+        let method = match key_generation {
+            KeyGeneration::Cluster => self.with_cluster_keygen,
+            KeyGeneration::Software => self.with_software_keygen,
+        };
         // SAFETY: OpenSSL keeps the pointer, which stays valid because neither method is ever freed.
         unsafe { (self.functions.RSA_set_default_method)(method) }
     }
@@ -112,7 +125,7 @@ unsafe fn sign(len: c_int, input: *const u8, output: *mut u8, key: Opaque, paddi
             if padding == padding::NONE {
                 check_len(input, modulus_len(key), "input without padding")?;
             }
-            reference.sign(&mechanism, input, false)
+            reference.sign(&mechanism, input)
         })
     }
 }
@@ -202,6 +215,7 @@ unsafe fn generate(key: Opaque, bits: c_int, exponent: Opaque, _progress: Opaque
             return Err(UnexpectedResponse.into());
         };
         let placeholder = Layout::RSA.number(handle, modulus.len()).ok_or(UnexpectedResponse)?;
+        // In a reference PEM, the primes and the CRT values are 0.
         let [n, e, d, p, q, dp, dq, inverse] =
             engine.bignums.create([modulus, exponent, &placeholder, &[], &[], &[], &[], &[]])?;
 

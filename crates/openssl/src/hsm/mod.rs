@@ -16,9 +16,10 @@ pub(crate) use self::settings::{Interface, load};
 use crate::error::{Reason, Result};
 
 /// The number of leading bytes of a public key that an error message shows.
-const DISPLAYED_KEY_BYTES: usize = 8;
+const DISPLAYED_KEY_LEN: usize = 8;
 
-/// The private key in the cluster that a reference PEM refers to.
+/// The private key in the cluster that a reference PEM refers to. A reference PEM is a key file with a real
+/// public key, and a handle instead of the private key.
 #[derive(Clone, Debug)]
 pub(crate) struct Reference {
     /// The file's public key as a `SubjectPublicKeyInfo`, which identifies the private key.
@@ -31,7 +32,7 @@ pub(crate) struct Reference {
 /// Logs in to the cluster, unless this process is already logged in.
 pub(crate) fn log_in() -> Result<()> {
     let process = Process::current()?;
-    process.user.ensure_login().map_err(|error| process.explain("log in", error))
+    process.user.ensure_login().map_err(|error| process.convert_error("log in", error))
 }
 
 /// Generates an RSA key pair as token objects in the cluster.
@@ -52,19 +53,25 @@ pub(crate) fn generate_rsa(bits: u64, exponent: &[u8]) -> Result<Reference> {
         let public_key_info = process.user.attribute(private.handle, A::PUBLIC_HALF)?.to_vec();
         Ok(Reference { public_key_info, handle: private.handle.0 })
     });
-    generated.map_err(|error| process.explain("generate an RSA key", error))
+    generated.map_err(|error| process.convert_error("generate an RSA key", error))
 }
 
 impl Reference {
     /// Checks that the cluster has the private key.
-    pub(crate) fn check(&self) -> Result<()> {
+    pub(crate) fn check_exists(&self) -> Result<()> {
         self.call("find the key", A::SIGN, CryptoUser::handle).map(drop)
     }
 
-    /// Signs data in the cluster. If `digested` is true, `data` has already been hashed with the mechanism's
-    /// hash.
-    pub(crate) fn sign(&self, mechanism: &Mechanism, data: &[u8], digested: bool) -> Result<Blob> {
-        self.call("sign", A::SIGN, |user, key| user.sign(key, mechanism, data, digested))
+    /// Signs data in the cluster.
+    pub(crate) fn sign(&self, mechanism: &Mechanism, data: &[u8]) -> Result<Blob> {
+        let skips_hashing = false;
+        self.call("sign", A::SIGN, |user, key| user.sign(key, mechanism, data, skips_hashing))
+    }
+
+    /// Signs a digest in the cluster. If the mechanism includes a hash, the node skips the hashing step.
+    pub(crate) fn sign_digest(&self, mechanism: &Mechanism, digest: &[u8]) -> Result<Blob> {
+        let skips_hashing = mechanism.kind.spec().is_some_and(|spec| spec.hash.is_some());
+        self.call("sign", A::SIGN, |user, key| user.sign(key, mechanism, digest, skips_hashing))
     }
 
     /// Decrypts data in the cluster.
@@ -82,8 +89,8 @@ impl Reference {
     ) -> Result<T> {
         let process = Process::current()?;
 
-        // Nodes can search by `CKA_PUBLIC_KEY_INFO` with every profile, even if applications can't read the
-        // attribute.
+        // The key is found by its public key. That works with every cluster profile, because nodes can search
+        // by `CKA_PUBLIC_KEY_INFO` even if applications can't read the attribute.
         let template = Attributes::new()
             .with(A::CLASS, ObjectClass::PrivateKey.to_ck())
             .with(A::PUBLIC_KEY_INFO, self.public_key_info.as_slice());
@@ -100,13 +107,13 @@ impl Reference {
                  write a new file with `strongroom key generate-file`",
                 process.describe_user()
             )),
-            error => process.explain(action, error),
+            error => process.convert_error(action, error),
         })
     }
 }
 
-/// Describes the file by the start of its public key, as `openssl pkey -text_pub` prints it. OpenSSL doesn't
-/// pass the file's name to an engine or a provider.
+/// Describes the file by the start of its public key, as `openssl pkey -text_pub` prints it. The file's name
+/// is unknown, because OpenSSL doesn't pass it to an engine or a provider.
 impl fmt::Display for Reference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "handle {}", self.handle)?;
@@ -116,7 +123,7 @@ impl fmt::Display for Reference {
             Some(PublicKey::Ec { point: key, .. } | PublicKey::Bytes { key, .. }) => ("public key", key),
             None => return Ok(()),
         };
-        let prefix: Vec<String> = bytes.chunks(1).take(DISPLAYED_KEY_BYTES).map(hex).collect();
+        let prefix: Vec<String> = bytes.chunks(1).take(DISPLAYED_KEY_LEN).map(hex).collect();
         write!(f, " and {name} {}...", prefix.join(":"))
     }
 }

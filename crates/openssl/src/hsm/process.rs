@@ -1,8 +1,8 @@
 //! The per-process connection to the cluster, as one crypto user.
 //!
 //! At its first call, a forked child derives a state of its own from the parent's state. The child never
-//! waits for a lock in the parent's state. If a lock was held during the fork, the child logs in and looks up
-//! its keys again.
+//! waits for a lock in the parent's state, because the thread that held the lock doesn't exist in the child.
+//! If a lock was held during the fork, the child instead logs in and looks up its keys again.
 
 use std::sync::atomic::{AtomicPtr, AtomicU32, AtomicU64, Ordering};
 
@@ -31,6 +31,7 @@ struct ProcessId {
 
 /// The state of this process or of an ancestor, or null before the first call.
 static CURRENT: AtomicPtr<Process> = AtomicPtr::new(std::ptr::null_mut());
+/// The number of forks that led to this process, which [`count_fork`] increments in each child.
 static FORKS: AtomicU32 = AtomicU32::new(0);
 
 impl Process {
@@ -61,6 +62,8 @@ impl Process {
         // SAFETY: `count_fork` is never unloaded, because this library is linked with `-z nodelete`.
         unsafe { libc::pthread_atfork(None, None, Some(count_fork)) };
 
+        // The shared word makes forked children log in one at a time, and keeps them from retrying a rejected
+        // password.
         let options =
             UserOptions { notifies_daemon: true, cluster_serial: None, shared_gate: Some(shared_word()) };
         Ok(Self { user: CryptoUser::new(client, Some(pin.login.clone()), options), id, pin })
@@ -71,7 +74,7 @@ impl Process {
     }
 
     /// Converts the error of a call to the cluster. `action` names the call, as in "can't {action}".
-    pub(super) fn explain(&self, action: &str, error: CallError) -> Error {
+    pub(super) fn convert_error(&self, action: &str, error: CallError) -> Error {
         match error {
             CallError::Login(error) => self.login_error(&error),
             CallError::Search(error) => Error::from_request("find the key", &error),
@@ -82,7 +85,7 @@ impl Process {
     /// Converts the error of a login. The message doesn't name the user: if the PIN is only a password that
     /// contains a colon, the supposed user name is part of that password.
     fn login_error(&self, error: &strongroom_model::Error) -> Error {
-        let advice = match error.code {
+        let hint = match error.code {
             ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LEN_RANGE => {
                 "set it to user:password of a crypto user without a second factor, and restart the program"
             }
@@ -93,10 +96,8 @@ impl Process {
             _ => return Error::from_request("log in", error),
         };
 
-        Reason::Pin.because(format!(
-            "the cluster refuses the PIN in {} ({}): {advice}",
-            self.pin.variable, error.code
-        ))
+        Reason::Pin
+            .because(format!("the cluster refuses the PIN in {} ({}): {hint}", self.pin.variable, error.code))
     }
 
     /// Describes the logged-in user and the cluster for an error message.

@@ -43,6 +43,7 @@ pub(crate) fn load(interface: Interface) {
         interface
     });
 
+    // Both calls only fill the caches. An error is reported when the setting is needed.
     if pin().is_ok() {
         let _ = cluster();
     }
@@ -84,6 +85,7 @@ fn read_pin() -> Result<Pin> {
 }
 
 fn read_cluster() -> Result<ClusterConfig> {
+    // Either of CloudHSM's two files is accepted, but the file for the interface in use comes first.
     let files = match INTERFACE.get() {
         Some(Interface::Provider) => [CLOUDHSM_PROVIDER_FILE, CLOUDHSM_ENGINE_FILE],
         _ => [CLOUDHSM_ENGINE_FILE, CLOUDHSM_PROVIDER_FILE],
@@ -94,6 +96,8 @@ fn read_cluster() -> Result<ClusterConfig> {
     if let Some(logging) = &config.logging {
         process_log::configured(logging);
     }
+
+    // Open the log and the recording now, while the process still has its privileges.
     strongroom_client::hold_output_files();
 
     let first = config.clusters.into_iter().next();

@@ -19,8 +19,8 @@ functions! {
 }
 
 impl Bignums {
-    /// Returns the big-endian bytes of a number in a `Blob`, because the number may be secret. A null pointer
-    /// yields no bytes.
+    /// Returns the big-endian bytes of a number. They are in a `Blob`, which is wiped when dropped, because
+    /// the number may be secret. A null pointer yields no bytes.
     ///
     /// # Safety
     ///
@@ -50,10 +50,10 @@ impl Bignums {
         // SAFETY: the caller guarantees that `number` is valid. For a number of fewer than 32 bits, the
         // position becomes negative, for which `BN_is_bit_set` returns 0.
         unsafe {
-            let len = (self.BN_num_bits)(number);
+            let bit_len = (self.BN_num_bits)(number);
             let mut bits = 0;
-            for offset in 1..33 {
-                bits = bits << 1 | (self.BN_is_bit_set)(number, len - offset).cast_unsigned();
+            for offset in 1..=32 {
+                bits = bits << 1 | (self.BN_is_bit_set)(number, bit_len - offset).cast_unsigned();
             }
             bits
         }

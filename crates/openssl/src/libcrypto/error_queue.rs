@@ -27,6 +27,8 @@ functions! {
     }
 }
 
+// OpenSSL 3 adds an error with `ERR_new` and `ERR_set_error`. Earlier versions use `ERR_put_error` and
+// `ERR_add_error_data`.
 functions! {
     struct Since3 {
         fn ERR_new();
@@ -44,7 +46,7 @@ type SetError = unsafe extern "C" fn(c_int, c_int, *const c_char, ...);
 /// The signature of `ERR_add_error_data`, which is variadic too.
 type AddData = unsafe extern "C" fn(c_int, ...);
 
-/// The functions that add an error to the queue, which differ between OpenSSL 3 and earlier versions.
+/// The functions that add an error to the queue, depending on the version of OpenSSL.
 enum RaiseFunctions {
     Since3(Since3, SetError),
     Before3(Before3, AddData),
@@ -63,7 +65,7 @@ pub(crate) struct ErrorQueue {
 
 impl ErrorQueue {
     /// Returns the queue of a copy of OpenSSL. This library is registered only once with each copy, because
-    /// OpenSSL has few library numbers to assign.
+    /// every registration uses up one of OpenSSL's few library numbers.
     pub(crate) fn for_library(library: Library) -> Result<&'static Self> {
         static QUEUES: Mutex<Vec<&ErrorQueue>> = Mutex::new(Vec::new());
 
@@ -140,6 +142,7 @@ impl ErrorQueue {
                     set_error(self.library_number, reason, c"%s".as_ptr(), message.as_ptr());
                 }
                 RaiseFunctions::Before3(functions, add_data) => {
+                    // The function code, the source file and the line are left empty.
                     (functions.ERR_put_error)(self.library_number, 0, reason, c"".as_ptr(), 0);
                     add_data(1, message.as_ptr());
                 }

@@ -1,8 +1,8 @@
 //! Calls the copy of OpenSSL that has loaded this library.
 //!
 //! The library isn't linked against OpenSSL, and looks up each function in the program's copy at run time.
-//! One file therefore works with all versions of OpenSSL, even if the program has loaded OpenSSL with
-//! `RTLD_LOCAL` or under another name.
+//! A single build of the library therefore works with all versions of OpenSSL, even if the program has loaded
+//! OpenSSL with `RTLD_LOCAL` or under another name.
 
 mod bignum;
 mod error_queue;
@@ -64,7 +64,7 @@ impl Library {
         // no file, so it runs no initializers.
         let mut handle = unsafe { libc::dlopen(file.dli_fname, flags) };
         if handle.is_null() {
-            // OpenSSL is linked into the executable, which `dlopen` can't open by name.
+            // OpenSSL is linked into the executable. `dlopen` can't open that by name, so pass null instead.
             // SAFETY: a null name selects the executable, which is already loaded.
             handle = unsafe { libc::dlopen(std::ptr::null(), flags) };
         }
@@ -78,7 +78,8 @@ impl Library {
         let address =
             unsafe { libc::dlsym(std::ptr::with_exposed_provenance_mut(self.handle), name.as_ptr()) };
 
-        // `dlsym` also searches the file's dependencies, which may include another copy of OpenSSL.
+        // `dlsym` also searches the file's dependencies, so it may have found the function of another copy of
+        // OpenSSL. Such an address is rejected.
         let is_in_this_copy = file_containing(address).is_some_and(|file| file.dli_fbase.addr() == self.base);
         if !is_in_this_copy {
             return Err(Reason::Unsupported.because(format!(

@@ -10,6 +10,7 @@ pub(crate) const OAEP: c_int = 4;
 pub(crate) const PSS: c_int = 6;
 /// PKCS#1 v1.5 padding around a TLS premaster secret, which must be checked without revealing errors.
 pub(crate) const PKCS1_WITH_TLS: c_int = 7;
+/// PKCS#1 v1.5 padding, where invalid padding is an error instead of yielding a random plaintext.
 pub(crate) const PKCS1_WITHOUT_IMPLICIT_REJECTION: c_int = 8;
 
 /// Creates the error for a padding mode that an operation in the cluster doesn't support.

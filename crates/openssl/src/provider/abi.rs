@@ -10,10 +10,17 @@ use crate::libcrypto::{Opaque, slice_or_empty};
 // The flags that select the parts of a key (`OSSL_KEYMGMT_SELECT_*`).
 pub(super) const PRIVATE_KEY: c_int = 0x01;
 pub(super) const PUBLIC_KEY: c_int = 0x02;
+const DOMAIN_PARAMETERS: c_int = 0x04;
+const OTHER_PARAMETERS: c_int = 0x80;
 pub(super) const KEY_PAIR: c_int = PRIVATE_KEY | PUBLIC_KEY;
-pub(super) const ALL_PARAMETERS: c_int = 0x84;
+pub(super) const ALL_PARAMETERS: c_int = DOMAIN_PARAMETERS | OTHER_PARAMETERS;
 
-/// `OSSL_DISPATCH`: a function together with the ID that says which entry point it implements.
+/// `OSSL_PARAM_UNMODIFIED`: the `return_size` of a parameter that hasn't been filled in.
+const UNMODIFIED: usize = usize::MAX;
+/// The description of each of this provider's algorithms, which `openssl list` can print.
+const ALGORITHM_DESCRIPTION: &CStr = c"keys in a cluster";
+
+/// `OSSL_DISPATCH`: a function, and the ID of the entry point that it implements.
 #[repr(C)]
 pub(super) struct Dispatch {
     pub(super) id: c_int,
@@ -22,15 +29,15 @@ pub(super) struct Dispatch {
 
 /// `OSSL_ALGORITHM`: an implementation of an algorithm.
 #[repr(C)]
-pub(crate) struct Implementation {
+pub(crate) struct OsslAlgorithm {
     name: *const c_char,
     properties: *const c_char,
     functions: *const Dispatch,
     description: *const c_char,
 }
 
-impl Implementation {
-    /// The entry that terminates a list of implementations.
+impl OsslAlgorithm {
+    /// The entry that terminates a list of algorithms.
     pub(super) const END: Self =
         Self { name: ptr::null(), properties: ptr::null(), functions: ptr::null(), description: ptr::null() };
 
@@ -39,12 +46,11 @@ impl Implementation {
         properties: &'static CStr,
         functions: &'static [Dispatch],
     ) -> Self {
-        let description = c"keys in a cluster".as_ptr();
         Self {
             name: name.as_ptr(),
             properties: properties.as_ptr(),
             functions: functions.as_ptr(),
-            description,
+            description: ALGORITHM_DESCRIPTION.as_ptr(),
         }
     }
 }
@@ -58,8 +64,9 @@ pub(crate) struct Param<'a> {
     name: *const c_char,
     data_type: c_uint,
     data: Opaque,
-    len: usize,
-    pub(super) returned_len: usize,
+    data_size: usize,
+    /// The size of the value that has been written to `data`.
+    pub(super) return_size: usize,
     borrowed: PhantomData<&'a mut [u8]>,
 }
 
@@ -84,22 +91,26 @@ impl<'a> Param<'a> {
             name: name.as_ptr(),
             data_type: data_type as c_uint,
             data: ptr::null_mut(),
-            len: 0,
-            returned_len: usize::MAX,
+            data_size: 0,
+            return_size: UNMODIFIED,
             borrowed: PhantomData,
         }
     }
 
     /// Creates a parameter through which OpenSSL can read or write `value`.
     pub(super) const fn new<T>(name: &'static CStr, data_type: ParamType, value: &'a mut T) -> Self {
-        Self { data: ptr::from_mut(value).cast(), len: size_of::<T>(), ..Self::descriptor(name, data_type) }
+        Self {
+            data: ptr::from_mut(value).cast(),
+            data_size: size_of::<T>(),
+            ..Self::descriptor(name, data_type)
+        }
     }
 
     /// Creates a string parameter, which OpenSSL must only read.
     pub(super) const fn string(name: &'static CStr, value: &'a CStr) -> Self {
         Self {
             data: value.as_ptr().cast_mut().cast(),
-            len: value.count_bytes(),
+            data_size: value.count_bytes(),
             ..Self::descriptor(name, ParamType::Utf8String)
         }
     }
@@ -123,8 +134,8 @@ impl<'a> Param<'a> {
         } else {
             self.data.cast()
         };
-        // SAFETY: the creator of a parameter guarantees that its value is null or has `len` bytes.
-        let value = unsafe { slice_or_empty(address, self.len) };
+        // SAFETY: the creator of a parameter guarantees that its value is null or has `data_size` bytes.
+        let value = unsafe { slice_or_empty(address, self.data_size) };
 
         let is_string = self.has_type(ParamType::Utf8String) || self.has_type(ParamType::Utf8Pointer);
         if is_string && let Some(end) = value.iter().position(|byte| *byte == 0) {
@@ -195,7 +206,7 @@ mod tests {
         let context = [7u8; 100];
         let mut address = context.as_ptr();
         let param = Param {
-            len: context.len(),
+            data_size: context.len(),
             ..Param::new(c"context-string", ParamType::OctetPointer, &mut address)
         };
         assert_eq!(param.value(), context);

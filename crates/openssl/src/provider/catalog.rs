@@ -1,13 +1,18 @@
 //! The algorithms that the provider offers.
 //!
-//! For each algorithm, OpenSSL uses the key management that was registered first, and tries the decoder that
-//! was registered last before the others. Normally the order of providers in `openssl.cnf` would decide both.
-//! If this provider came first, it would receive the program's software keys, and OpenSSL's own decoder would
-//! load a reference PEM's placeholder as a real key. The provider therefore makes OpenSSL register the
-//! algorithms of the other providers before it returns its own.
+//! The provider must handle reference PEMs (key files with a placeholder for a key in a cluster), and no
+//! other keys. That depends on the order in which OpenSSL registers the algorithms of all providers:
 //!
-//! For the same reason, the provider's operations have names of their own, and no algorithm has the property
-//! `provider=cloudhsm`, which a program could prefer.
+//! - OpenSSL uses the key management that was registered *first*. If that were this provider's, it would
+//!   receive the program's ordinary (software) keys.
+//! - OpenSSL starts with the decoder that was registered *last*. If that were OpenSSL's own, it would load a
+//!   reference PEM's placeholder as a real key.
+//!
+//! So this provider must come last, whatever the order in `openssl.cnf`. Before it returns its own
+//! algorithms, it makes OpenSSL register those of the other providers.
+//!
+//! Two more measures keep software keys away. The provider's operations have names of their own, and no
+//! algorithm has the property `provider=cloudhsm`, which a program could prefer.
 
 use std::cell::Cell;
 use std::ffi::{CStr, c_int};
@@ -15,7 +20,7 @@ use std::sync::OnceLock;
 
 use strongroom_reference_pem::Algorithm;
 
-use super::abi::Implementation;
+use super::abi::OsslAlgorithm;
 use super::{Provider, cipher, decoder, digest_signature, keys, message_signature};
 
 // The IDs of the operations (`OSSL_OP_*`).
@@ -33,25 +38,25 @@ const DIGEST_SIGNATURE: &CStr = c"CLOUDHSM-DIGEST-SIGNATURE";
 const MESSAGE_SIGNATURE: &CStr = c"CLOUDHSM-MESSAGE-SIGNATURE";
 const RSA_CIPHER: &CStr = c"CLOUDHSM-RSA-CIPHER";
 
-const SIGNATURES: &[Implementation] = &[
-    Implementation::new(DIGEST_SIGNATURE, PROPERTIES, digest_signature::FUNCTIONS),
-    Implementation::new(MESSAGE_SIGNATURE, PROPERTIES, message_signature::FUNCTIONS),
-    Implementation::END,
+const SIGNATURES: &[OsslAlgorithm] = &[
+    OsslAlgorithm::new(DIGEST_SIGNATURE, PROPERTIES, digest_signature::FUNCTIONS),
+    OsslAlgorithm::new(MESSAGE_SIGNATURE, PROPERTIES, message_signature::FUNCTIONS),
+    OsslAlgorithm::END,
 ];
-const CIPHERS: &[Implementation] =
-    &[Implementation::new(RSA_CIPHER, PROPERTIES, cipher::FUNCTIONS), Implementation::END];
+const CIPHERS: &[OsslAlgorithm] =
+    &[OsslAlgorithm::new(RSA_CIPHER, PROPERTIES, cipher::FUNCTIONS), OsslAlgorithm::END];
 
 /// The lists of implementations that depend on which algorithms the other providers have. Each list is built
 /// at its first use.
 #[derive(Default)]
 pub(super) struct Catalog {
-    key_managements: OnceLock<Vec<Implementation>>,
-    decoders: OnceLock<Vec<Implementation>>,
+    key_managements: OnceLock<Vec<OsslAlgorithm>>,
+    decoders: OnceLock<Vec<OsslAlgorithm>>,
 }
 
 impl Catalog {
     /// Returns the implementations of an operation, or `None` if OpenSSL must query them again later.
-    pub(super) fn list(&self, provider: &'static Provider, operation: c_int) -> Option<&[Implementation]> {
+    pub(super) fn list(&self, provider: &'static Provider, operation: c_int) -> Option<&[OsslAlgorithm]> {
         match operation {
             KEY_MANAGEMENT => get_or_collect(&self.key_managements, || {
                 software_algorithms(provider).map(key_management).collect()
@@ -63,15 +68,16 @@ impl Catalog {
                     .collect()
             }),
             SIGNATURE | CIPHER => {
-                // An operation makes OpenSSL cache this provider's key management. A fetch that names no
-                // provider takes the first entry in the cache, so another provider's entry must be cached
-                // first. OpenSSL queries the operation again whenever it has emptied the cache.
+                // When a program fetches a key management without naming a provider, OpenSSL returns the
+                // first one in its cache. Using this operation adds this provider's to the cache, so cache
+                // another provider's first. OpenSSL queries the operation again whenever it has emptied the
+                // cache.
                 for algorithm in software_algorithms(provider) {
                     provider.cache_key_management(openssl_name(algorithm));
                 }
                 Some(if operation == SIGNATURE { SIGNATURES } else { CIPHERS })
             }
-            _ => Some(const { &[Implementation::END] }),
+            _ => Some(const { &[OsslAlgorithm::END] }),
         }
     }
 }
@@ -81,19 +87,20 @@ impl Catalog {
 /// `collect` fetches algorithms, which makes OpenSSL register those of the other providers. During the fetch,
 /// OpenSSL queries this provider again, and that nested call returns `None`.
 fn get_or_collect(
-    list: &OnceLock<Vec<Implementation>>,
-    collect: impl FnOnce() -> Vec<Implementation>,
-) -> Option<&[Implementation]> {
+    list: &OnceLock<Vec<OsslAlgorithm>>,
+    collect: impl FnOnce() -> Vec<OsslAlgorithm>,
+) -> Option<&[OsslAlgorithm]> {
     thread_local!(static IS_COLLECTING: Cell<bool> = const { Cell::new(false) });
 
     if list.get().is_none() && !IS_COLLECTING.replace(true) {
         let mut collected = collect();
         IS_COLLECTING.set(false);
 
-        // An empty list isn't stored, because it means that the program hasn't loaded the default provider
-        // yet.
+        // An empty list means that the program hasn't loaded the default provider yet. It isn't stored,
+        // so that the next query tries again.
         if !collected.is_empty() {
-            collected.push(Implementation::END);
+            collected.push(OsslAlgorithm::END);
+            // If another thread has stored its list meanwhile, that list is used.
             let _ = list.set(collected);
         }
     }
@@ -107,15 +114,15 @@ fn software_algorithms(provider: &'static Provider) -> impl Iterator<Item = Algo
         .filter(|algorithm| provider.gettable_key_params(openssl_name(*algorithm)).is_some())
 }
 
-fn key_management(algorithm: Algorithm) -> Implementation {
-    Implementation::new(openssl_name(algorithm), PROPERTIES, keys::functions(algorithm))
+fn key_management(algorithm: Algorithm) -> OsslAlgorithm {
+    OsslAlgorithm::new(openssl_name(algorithm), PROPERTIES, keys::functions(algorithm))
 }
 
 /// Returns the decoders for an algorithm.
 ///
 /// The decoders claim the properties of the default provider's decoders. Otherwise a property query could
 /// prefer the default provider's decoders, and OpenSSL would sign with a reference PEM's placeholder.
-fn decoders(algorithm: Algorithm) -> impl Iterator<Item = Implementation> {
+fn decoders(algorithm: Algorithm) -> impl Iterator<Item = OsslAlgorithm> {
     const PKCS8: &CStr = c"provider=default,fips=yes,input=der,structure=PrivateKeyInfo";
     const TYPE_SPECIFIC: &CStr = c"provider=default,fips=yes,input=der,structure=type-specific";
 
@@ -124,7 +131,7 @@ fn decoders(algorithm: Algorithm) -> impl Iterator<Item = Implementation> {
         _ => &[PKCS8],
     };
     structures.iter().map(move |properties| {
-        Implementation::new(openssl_name(algorithm), properties, decoder::functions(algorithm))
+        OsslAlgorithm::new(openssl_name(algorithm), properties, decoder::functions(algorithm))
     })
 }
 
@@ -150,7 +157,7 @@ pub(super) const fn operation_name(algorithm: Algorithm, operation: c_int) -> Op
     }
 }
 
-/// Evaluates to `$table` with the constant `$number` set to the index of `$algorithm` in `Algorithm::ALL`.
+/// Evaluates to `$table`, in which the constant `$number` is the index of `$algorithm` in `Algorithm::ALL`.
 ///
 /// Some functions in OpenSSL's provider interface have no argument that identifies the algorithm, so each
 /// algorithm needs its own instances of those functions.

@@ -42,7 +42,7 @@ fn decrypt_init(operation: &mut Operation, key: Option<&Key>, params: Params<'_>
     operation.init(key, Purpose::Decrypt, params, |_| Ok(()))
 }
 
-/// Decrypts `input` in the cluster. If `output` is null, only returns the maximum length of the plaintext.
+/// Decrypts `input` in the cluster. If `output` is null, only reports the maximum length of the plaintext.
 ///
 /// # Safety
 ///
@@ -75,6 +75,8 @@ fn decrypt_in_cluster(operation: &Operation, ciphertext: &[u8]) -> Result<Blob> 
         padding::PKCS1 => private.decrypt(&Mechanism::plain(MechanismType::RSA_PKCS), ciphertext),
         padding::OAEP => private.decrypt(&oaep_mechanism(software)?, ciphertext),
         padding::PKCS1_WITH_TLS => {
+            // The node decrypts without checking the padding. An error for invalid padding would give the TLS
+            // client a padding oracle.
             let versions = accepted_tls_versions(software)?;
             let random = random_premaster_secret()?;
             let block = private.decrypt(&raw_rsa, ciphertext)?;
@@ -96,7 +98,7 @@ fn accepted_tls_versions(software: &SoftwareOperation) -> Result<Vec<u16>> {
     let client = software.integer_param(c"tls-client-version")?;
     let negotiated = software.integer_param(c"tls-negotiated-version")?;
 
-    // A version of 0 means that the parameter isn't set.
+    // An unset parameter reads as 0, and is left out.
     let versions = [client, negotiated].into_iter().filter_map(|version| u16::try_from(version).ok());
     Ok(versions.filter(|version| *version != 0).collect())
 }

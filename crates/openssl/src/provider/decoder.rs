@@ -1,4 +1,5 @@
-//! The provider's decoders, which load reference PEMs. See the manual page `provider-decoder(7)`.
+//! The provider's decoders, which load reference PEMs: key files whose private number is a placeholder for a
+//! key in a cluster. See the manual page `provider-decoder(7)`.
 
 use std::cell::Cell;
 use std::ffi::c_int;
@@ -24,7 +25,7 @@ const OBJECT_PKEY: c_int = 2;
 const TRY_NEXT_DECODER: c_int = 1;
 
 thread_local! {
-    /// Whether this thread is having OpenSSL's own decoders parse a file. OpenSSL tries this provider's
+    /// Whether this thread is delegating a file to OpenSSL's own decoders. OpenSSL tries this provider's
     /// decoders first, so they must decline the file to avoid endless recursion.
     static IS_DELEGATING: Cell<bool> = const { Cell::new(false) };
 }
@@ -72,7 +73,8 @@ unsafe fn decode<const ALGORITHM: usize>(
         let public = SoftwareKey::decode_public(provider, &reference.public_key_info)?;
         let mut key = Key { provider, algorithm, public: Some(public), private: Some(Arc::new(reference)) };
 
-        // OpenSSL passes the parameter `reference` to `keys::load`, which clones the key.
+        // `key` can live on the stack, because OpenSSL passes the parameter `reference` to `keys::load`
+        // during the callback, and that function clones the key.
         let mut object_type = OBJECT_PKEY;
         let params = [
             Param::new(c"type", ParamType::Integer, &mut object_type),
@@ -99,8 +101,8 @@ fn does_selection(_provider: Opaque, selection: c_int) -> c_int {
     (selection == 0 || selection & PRIVATE_KEY != 0).into()
 }
 
-/// Exports the public part of a decoded key. OpenSSL calls this if it has chosen another provider's key
-/// management for the key.
+/// Exports the public part of a decoded key. OpenSSL calls this function instead of `keys::load` if it has
+/// chosen another provider's key management for the key.
 ///
 /// # Safety
 ///
@@ -128,6 +130,7 @@ unsafe fn read_sequence(provider: &Provider, input: Opaque) -> Option<Blob> {
     // SAFETY: the caller guarantees that `input` is a valid `OSSL_CORE_BIO`.
     let read = |len| unsafe { read_exact(provider, input, len) };
 
+    // The second byte is either the length, or 0x80 plus the number of length bytes that follow.
     let mut file = read(2)?;
     let content_len = match file[..] {
         [SEQUENCE, short @ 0..=0x7f] => short.into(),
@@ -176,6 +179,7 @@ fn parse_reference(
         return Ok(None);
     }
 
+    // Strongroom's own format needs no help from OpenSSL.
     if let Some((public, handle)) = with_public_key::decode(&file) {
         if public.algorithm() != algorithm {
             return Ok(None);
@@ -183,6 +187,7 @@ fn parse_reference(
         return Ok(Some(Reference { public_key_info: public.to_info(), handle }));
     }
 
+    // AWS's format exists only for RSA and EC keys.
     let (layout, private_param) = match algorithm {
         Algorithm::Rsa => (Layout::RSA, c"d"),
         Algorithm::Ec => (Layout::EC, c"priv"),

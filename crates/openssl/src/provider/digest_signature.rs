@@ -84,6 +84,7 @@ unsafe fn digest_verify_init(
     operation.init(key, Purpose::Verify, params, |operation| start_digest(operation, hash))
 }
 
+/// Starts hashing the data with `hash`, which defaults to SHA-256.
 fn start_digest(operation: &mut Operation, hash: Option<&CStr>) -> Result<()> {
     let hash = hash.unwrap_or(c"SHA256");
     operation.software_mut()?.set_string_param(c"digest", hash)?;
@@ -112,7 +113,7 @@ fn finish_digest(operation: &mut Operation) -> Result<Vec<u8>> {
     let (initial, digest) = operation.digest.take().ok_or_else(uninitialized_error)?;
     let current = operation.software()?.name_param(c"digest")?.unwrap_or_default();
 
-    // Two different names can be aliases of the same hash.
+    // Different names can be aliases of the same hash, so they are resolved before they count as a mismatch.
     if current != initial && operation.provider.hash(&current)? != operation.provider.hash(&initial)? {
         let message = format!("the signature began with the hash {initial:?}, so it can't use {current:?}");
         return Err(Reason::Unsupported.because(message));
@@ -120,7 +121,7 @@ fn finish_digest(operation: &mut Operation) -> Result<Vec<u8>> {
     digest.finish()
 }
 
-/// Signs a digest that the program has computed. If `signature` is null, only returns the maximum length of a
+/// Signs a digest that the program has computed. If `signature` is null, only reports the maximum length of a
 /// signature.
 ///
 /// # Safety
@@ -159,7 +160,7 @@ fn check_ecdsa_digest(operation: &Operation, digest: &[u8]) -> Result<()> {
     }
 }
 
-/// Finishes the digest, and signs it. If `signature` is null, only returns the maximum length of a signature.
+/// Finishes the digest, and signs it. If `signature` is null, only reports the maximum length of a signature.
 ///
 /// # Safety
 ///
@@ -201,24 +202,25 @@ fn sign_digest(operation: &Operation, digest: &[u8]) -> Result<Blob> {
     let private = operation.private()?;
 
     if operation.key()?.algorithm == Algorithm::Rsa {
-        let mechanism = rsa_mechanism(operation, digest)?;
-        let includes_hash = mechanism.kind.spec().is_some_and(|spec| spec.hash.is_some());
-        return private.sign(&mechanism, digest, includes_hash);
+        return private.sign_digest(&rsa_mechanism(operation, digest)?, digest);
     }
 
     // PKCS#11 returns `r` and `s` concatenated, but OpenSSL expects them in a DER SEQUENCE.
-    let signature = private.sign(&Mechanism::plain(MechanismType::ECDSA), digest, false)?;
+    let signature = private.sign(&Mechanism::plain(MechanismType::ECDSA), digest)?;
     let (r, s) = signature.split_at(signature.len() / 2);
     Ok(der::sequence(&[&der::unsigned(r), &der::unsigned(s)]).into())
 }
 
-/// Translates an operation's padding mode and hash to a PKCS#11 mechanism. Where the mechanism has no hash
-/// from which the node could check the input's length, this function checks the length.
+/// Translates an operation's padding mode and hash to a PKCS#11 mechanism.
+///
+/// Also checks the input's length for MD5-SHA1 and for raw RSA. Their mechanisms name no hash, so the node
+/// can't derive the expected length.
 fn rsa_mechanism(operation: &Operation, input: &[u8]) -> Result<Mechanism> {
     let software = operation.software()?;
 
     let hash = match software.name_param(c"digest")? {
-        // TLS before version 1.2 signs an MD5 and a SHA-1 digest together, without a `DigestInfo`.
+        // TLS before version 1.2 signs an MD5 and a SHA-1 digest together, without a `DigestInfo`. That takes
+        // the mechanism without a hash.
         Some(name) if name.as_bytes().eq_ignore_ascii_case(b"MD5-SHA1") => {
             check_len(input, Hash::Md5.len() + Hash::Sha1.len(), "a digest of MD5-SHA1")?;
             None

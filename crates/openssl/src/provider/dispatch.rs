@@ -1,13 +1,16 @@
 //! The signatures of the functions that OpenSSL calls in a provider, with their names and numbers from
 //! `openssl/core_dispatch.h`.
 //!
-//! `tests/openssl/test_dispatch.py` compares each number and signature with that header.
+//! A declaration has the form `fn name = number(arguments) -> result, else value;`. OpenSSL receives `value`
+//! if the function panics.
+//!
+//! `tests/openssl/test_dispatch.py` compares each number and signature with the header.
 
 use std::ffi::{c_char, c_int};
 use std::ptr::null;
 
 use super::Provider;
-use super::abi::{Callback, Implementation, Param, Params};
+use super::abi::{Callback, OsslAlgorithm, Param, Params};
 use super::keys::Key;
 use super::operation::Operation;
 use crate::entry_point::entry_points;
@@ -37,7 +40,7 @@ entry_points! {
     fn provider_get_params = 1026(provider: &'static Provider, params: Params<'_>) -> c_int, else 0;
     fn provider_query_operation = 1027(
         provider: &'static Provider, operation: c_int, no_cache: &mut c_int
-    ) -> *const Implementation, else null();
+    ) -> *const OsslAlgorithm, else null();
 
     // Key management: `provider-keymgmt(7)`.
     fn keymgmt_new = 1(provider: &'static Provider) -> Option<Box<Key>>, else None;

@@ -1,4 +1,7 @@
 //! The provider's key management. See the manual page `provider-keymgmt(7)`.
+//!
+//! The keys come from *reference PEMs*: key files with a real public key, whose private number is a
+//! placeholder for a key in a cluster.
 
 use std::ffi::{CStr, c_char, c_int};
 use std::ptr;
@@ -27,10 +30,11 @@ pub(crate) struct Key {
 }
 
 impl Key {
-    /// Returns false, and reports the error, if this key refers to a private key that can't be found in the
-    /// cluster.
-    fn is_in_cluster(&self) -> bool {
-        self.private.as_ref().is_none_or(|private| self.provider.errors.guard_status(|| private.check()) == 1)
+    /// Checks that the cluster has the private key. If that fails, reports the error to OpenSSL and returns
+    /// false. A key without a private part passes.
+    fn check_private_key(&self) -> bool {
+        let Some(private) = &self.private else { return true };
+        self.provider.errors.guard_status(|| private.check_exists()) == 1
     }
 }
 
@@ -106,14 +110,14 @@ fn validate(key: &Key, selection: c_int, _check_type: c_int) -> c_int {
     if has(Some(key), selection) != 1 {
         return 0;
     }
-    (selection & PRIVATE_KEY == 0 || key.is_in_cluster()).into()
+    (selection & PRIVATE_KEY == 0 || key.check_private_key()).into()
 }
 
 /// Compares two keys, and checks that the cluster has their private keys.
 ///
-/// Servers compare their key with their certificate at startup, and name the file if the comparison fails, so
-/// a missing key is reported early. The decoder can't check for the private key: if the decoder failed,
-/// OpenSSL would load the placeholder as a software key.
+/// The check is here because servers compare their key with their certificate at startup, and name the file
+/// if the comparison fails. A missing key is therefore reported early. The decoder can't do the check: if the
+/// decoder failed, OpenSSL would load the placeholder as a software key.
 fn matches(left: &Key, right: &Key, selection: c_int) -> c_int {
     let Some(left_public) = &left.public else { return 0 };
     let Some(right_public) = &right.public else { return 0 };
@@ -121,7 +125,7 @@ fn matches(left: &Key, right: &Key, selection: c_int) -> c_int {
     if selection & KEY_PAIR == 0 {
         return left_public.has_same_parameters(right_public).into();
     }
-    (left_public.equals(right_public) && left.is_in_cluster() && right.is_in_cluster()).into()
+    (left_public.equals(right_public) && left.check_private_key() && right.check_private_key()).into()
 }
 
 /// Imports the public part of a key. The provider can't import private keys.
@@ -131,15 +135,15 @@ fn import(key: &mut Key, selection: c_int, params: Params<'_>) -> c_int {
     key.public.is_some().into()
 }
 
-/// Exports the public key, even if OpenSSL selects the private key too. Another provider therefore never
+/// Exports only the public key, even if OpenSSL selects the private key too. Another provider therefore never
 /// receives a reference PEM's placeholder.
 ///
 /// # Safety
 ///
 /// `callback` must be safe to call with `argument`.
 pub(super) unsafe fn export(key: &Key, selection: c_int, callback: Callback, argument: Opaque) -> c_int {
-    // Only EC keys have domain parameters. For any other key, exporting only the parameters would hand an
-    // encoder an empty key, whose missing numbers the encoder would try to read.
+    // A request for only the domain parameters fails unless the key is an EC key. Other keys have none, so an
+    // encoder would receive an empty key, and would try to read its missing numbers.
     if selection & KEY_PAIR == 0 && key.algorithm != Algorithm::Ec {
         return 0;
     }

@@ -27,15 +27,15 @@ pub(super) const FUNCTIONS: &[Dispatch] = table![
     signature_settable_ctx_params => operation::settable_params,
 ];
 
-/// The signature parameters that OpenSSL's own providers accept but don't return, so that this provider must
-/// record them itself.
+/// The signature parameters that this provider must record itself. OpenSSL's own providers accept them, but
+/// don't let them be read back.
 #[derive(Clone, Default)]
 pub(super) struct MessageOptions {
     context: Blob,
     is_deterministic: bool,
-    /// Whether the instance is Ed25519ph.
+    /// Whether the parameter `instance`, which selects a variant of EdDSA, is Ed25519ph.
     prehashes: bool,
-    /// Whether the instance is Ed25519ctx.
+    /// Whether the parameter `instance` is Ed25519ctx.
     needs_context: bool,
 }
 
@@ -67,8 +67,8 @@ impl MessageOptions {
     fn eddsa_mechanism(&self) -> Result<Mechanism> {
         let has_context = !self.context.is_empty();
 
-        // PKCS#11 distinguishes Ed25519 from Ed25519ctx only by the presence of a context. After a mismatch,
-        // the node would sign with the wrong instance.
+        // PKCS#11 distinguishes Ed25519 from Ed25519ctx only by the presence of a context. If that
+        // contradicts the requested instance, fail, because the node would sign with the other instance.
         if !self.prehashes && self.needs_context != has_context {
             return Err(Reason::InvalidData.because(
                 "can't sign: the instance Ed25519ctx needs a context-string, and Ed25519 takes none",
@@ -130,13 +130,13 @@ unsafe fn verify_init(
 fn reject_hash(hash: Option<&CStr>) -> Result<()> {
     let Some(hash) = hash else { return Ok(()) };
 
-    // OpenSSL probes a key with hashes to learn that the key takes none. That isn't the user's mistake, so
-    // the error has the one reason that `Error::log` doesn't print.
+    // OpenSSL tries out hashes to learn that the key takes none. That isn't the user's mistake, so the reason
+    // is `InvalidData`, which `Error::log` doesn't print.
     Err(Reason::InvalidData
         .because(format!("Ed25519 and ML-DSA sign a message without a hash, not with {hash:?}")))
 }
 
-/// Signs a message in the cluster. If `signature` is null, only returns the maximum length of a signature.
+/// Signs a message in the cluster. If `signature` is null, only reports the maximum length of a signature.
 ///
 /// # Safety
 ///
@@ -156,7 +156,7 @@ unsafe fn sign(
         operation.write_output(signature, signature_len, capacity, |operation| {
             let private = operation.private()?;
             let mechanism = operation.options.mechanism(operation.key()?.algorithm)?;
-            private.sign(&mechanism, slice_or_empty(message, len), false)
+            private.sign(&mechanism, slice_or_empty(message, len))
         })
     }
 }

@@ -1,9 +1,10 @@
 //! The `cloudhsm` provider.
 //!
-//! The provider's decoders recognize reference PEMs, and load them as keys of the provider's own key
-//! management. Such a key consists of an OpenSSL public key and a [`Reference`](crate::hsm::Reference) to the
-//! private key. Only the private-key operations go to the cluster. Parameters, digests, verification and
-//! encryption are left to OpenSSL's other providers (`software/`).
+//! The provider's decoders recognize *reference PEMs*, which are key files with a placeholder for a key in a
+//! cluster. They load such a file into the provider's own key management, as an OpenSSL public key and a
+//! [`Reference`](crate::hsm::Reference) to the private key. Only the private-key operations go to the
+//! cluster. Parameters, digests, verification and encryption are left to OpenSSL's other providers
+//! (`software/`).
 
 mod abi;
 mod catalog;
@@ -19,7 +20,7 @@ mod software;
 use std::ffi::{CStr, c_int, c_void};
 use std::ptr;
 
-use self::abi::{Dispatch, Implementation, Param, ParamType, Params};
+use self::abi::{Dispatch, OsslAlgorithm, Param, ParamType, Params};
 use self::catalog::Catalog;
 use self::dispatch::table;
 use self::software::Evp;
@@ -29,7 +30,8 @@ use crate::error::{Reason, Result};
 use crate::hsm::{self, Interface};
 use crate::libcrypto::{Bignums, ErrorQueue, Library, Opaque};
 
-// The IDs of the core's functions that the provider calls (`OSSL_FUNC_*` in `openssl/core_dispatch.h`).
+// The IDs of the functions in OpenSSL's core that the provider calls (`OSSL_FUNC_*` in
+// `openssl/core_dispatch.h`).
 const CORE_GET_LIBCTX: c_int = 4;
 const BIO_READ_EX: c_int = 42;
 
@@ -90,8 +92,8 @@ unsafe fn init(
     };
     hsm::load(Interface::Provider);
 
-    // An OpenSSL that was built without its deprecated functions has no `EC_KEY_METHOD`. The provider's
-    // decoders work without the method.
+    // An error is ignored. An OpenSSL that was built without its deprecated functions has no `EC_KEY_METHOD`,
+    // and the provider's decoders work without the method.
     if let Ok(method) = EcMethod::for_library(instance.library) {
         method.make_default();
     }
@@ -167,8 +169,10 @@ fn gettable_params(_provider: &Provider) -> *const Param<'static> {
     GETTABLE.as_ptr()
 }
 
-/// Fills in the parameters that describe the provider, as far as `params` requests them.
+/// Fills in those parameters of `params` that describe the provider.
 fn get_params(provider: &Provider, params: Params<'_>) -> c_int {
+    const STATUS_RUNNING: c_int = 1;
+
     let evp = &provider.evp;
     let strings =
         [(c"name", c"CloudHSM OpenSSL Provider"), (c"version", VERSION), (c"buildinfo", c"Strongroom")];
@@ -184,7 +188,7 @@ fn get_params(provider: &Provider, params: Params<'_>) -> c_int {
         }
 
         let status = (evp.OSSL_PARAM_locate)(params.as_ptr(), c"status".as_ptr());
-        if !status.is_null() && (evp.OSSL_PARAM_set_int)(status, 1) != 1 {
+        if !status.is_null() && (evp.OSSL_PARAM_set_int)(status, STATUS_RUNNING) != 1 {
             return 0;
         }
     }
@@ -197,7 +201,7 @@ fn query_operation(
     provider: &'static Provider,
     operation: c_int,
     no_cache: &mut c_int,
-) -> *const Implementation {
+) -> *const OsslAlgorithm {
     let list = provider.catalog.list(provider, operation);
     *no_cache = list.is_none().into();
     list.map_or(ptr::null(), <[_]>::as_ptr)

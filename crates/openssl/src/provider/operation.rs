@@ -17,8 +17,8 @@ use crate::libcrypto::{Opaque, copy_result, slice_or_empty};
 pub(crate) struct Operation {
     pub(super) provider: &'static Provider,
     key: Option<Key>,
-    /// The same operation in another provider, with the public key. It validates and stores the parameters,
-    /// and performs the public-key operations.
+    /// The same operation in another provider, which has only the public key. That provider validates and
+    /// stores the parameters, and performs the public-key operations.
     software: Option<SoftwareOperation>,
     purpose: Purpose,
     /// The name of the hash and the running digest, if the provider hashes the data.
@@ -51,7 +51,7 @@ impl Operation {
             provider,
             key: None,
             software: None,
-            purpose: Purpose::Sign,
+            purpose: Purpose::Sign, // Arbitrary, because `init` replaces it.
             digest: None,
             options: MessageOptions::default(),
         }
@@ -78,8 +78,8 @@ impl Operation {
         self.software.as_mut().ok_or_else(uninitialized_error)
     }
 
-    /// Returns the result of `compute` by OpenSSL's convention: copies it to `output`, and its length to
-    /// `len`. If `output` is null, `compute` isn't called, and `len` receives the maximum length of a result.
+    /// Calls `compute`, copies its result to `output`, and writes the result's length to `len`. By OpenSSL's
+    /// convention, a null `output` queries the maximum length of a result, so `compute` isn't called then.
     ///
     /// # Safety
     ///
@@ -144,7 +144,8 @@ pub(super) fn get_params(operation: &Operation, params: Params<'_>) -> c_int {
     operation.software.as_ref().map_or(0, |software| software.get_params(params))
 }
 
-/// Has the software operation validate and store the parameters, and records those that can't be read back.
+/// Passes the parameters to the software operation, which validates and stores them. Parameters that can't be
+/// read back from that operation are also recorded in [`MessageOptions`].
 pub(super) fn set_params(operation: &mut Operation, params: Params<'_>) -> c_int {
     let Some(software) = &mut operation.software else { return 0 };
     if !software.set_params(params) {

@@ -40,7 +40,7 @@ impl SoftwareKey {
         Ok(Self { provider, key: check_pointer(key, "decoder of keys")? })
     }
 
-    /// Creates a key from the parts of `params` that `selection` names, but never from a private key.
+    /// Creates a key from the parts of `params` that `selection` names. A private key in `params` is ignored.
     pub(crate) fn import(
         provider: &'static Provider,
         algorithm: &CStr,
@@ -66,15 +66,15 @@ impl SoftwareKey {
         if is_imported { Some(Self { provider, key }) } else { None }
     }
 
-    /// Passes the parts of the key that `selection` names to a callback. A selected private key is replaced
-    /// with the public key.
+    /// Passes the parts of the key that `selection` names to a callback. If `selection` names the private
+    /// key, the public key is passed instead.
     ///
     /// # Safety
     ///
     /// `callback` must be safe to call with `argument`.
     pub(crate) unsafe fn export(&self, selection: c_int, callback: Callback, argument: Opaque) -> c_int {
         let selection =
-            if selection & PRIVATE_KEY == 0 { selection } else { selection & !PRIVATE_KEY | PUBLIC_KEY };
+            if selection & PRIVATE_KEY == 0 { selection } else { (selection & !PRIVATE_KEY) | PUBLIC_KEY };
         // SAFETY: `self` holds a reference to a valid `EVP_PKEY`, and the caller guarantees that `callback`
         // accepts `argument`.
         unsafe { (self.provider.evp.EVP_PKEY_export)(self.key, selection, callback, argument) }

@@ -1,5 +1,5 @@
-//! Wrappers for the keys, operations and digests of OpenSSL's other providers, which do everything that needs
-//! no private key. Each wrapper owns an OpenSSL object, and frees it when dropped.
+//! Wrappers for the keys, operations and digests of OpenSSL's other providers. Those providers do all the
+//! work that needs no private key. Each wrapper owns an OpenSSL object, and frees it when dropped.
 
 mod digest;
 mod key;
@@ -83,7 +83,7 @@ functions! {
 }
 
 impl Provider {
-    /// Returns the list of parameters that keys of an algorithm have in another provider, or `None` if no
+    /// Returns the parameters that another provider can report for a key of `algorithm`, or `None` if no
     /// other provider supports the algorithm.
     pub(super) fn gettable_key_params(&self, algorithm: &CStr) -> Option<*const Param<'static>> {
         // SAFETY: `with_key_management` passes a valid `EVP_KEYMGMT`. The returned list is a constant in the
@@ -93,10 +93,11 @@ impl Provider {
         })
     }
 
-    /// Fetches a key management without a property query, as a program would, so that OpenSSL caches the
-    /// result.
+    /// Makes OpenSSL cache the key management that a program gets if it names no provider. To do so, this
+    /// fetches the key management with an empty property query, and discards the result.
     pub(super) fn cache_key_management(&self, algorithm: &CStr) {
-        self.with_key_management(algorithm, c"", drop);
+        let any_provider = c"";
+        self.with_key_management(algorithm, any_provider, drop);
     }
 
     /// Fetches an `EVP_KEYMGMT`, and calls `body` with it. Returns `None` if no provider matches.

@@ -12,7 +12,7 @@ use crate::libcrypto::{Opaque, slice_or_empty};
 use crate::provider::Provider;
 use crate::provider::abi::{Param, ParamType, Params};
 
-/// The size of the buffer for the name of an algorithm, which is more than any name needs.
+/// The size of the buffer for an algorithm's name, which is enough for any name.
 const MAX_NAME_LEN: usize = 80;
 
 /// The kind of an operation, which selects the OpenSSL function that initializes it.
@@ -31,8 +31,9 @@ pub(crate) enum Purpose {
 pub(crate) struct SoftwareOperation {
     provider: &'static Provider,
     context: Opaque,
-    /// The `EVP_MD_CTX` that owns `context`, for an operation on a whole message. OpenSSL 3.0 offers those
-    /// operations only through `EVP_DigestSign` and `EVP_DigestVerify`. If `None`, this value owns `context`.
+    /// For an operation on a whole message, the `EVP_MD_CTX` that owns `context`. OpenSSL 3.0 offers those
+    /// operations only through `EVP_DigestSign` and `EVP_DigestVerify`, which take an `EVP_MD_CTX`. If
+    /// `None`, this value owns `context`.
     owner: Option<Digest>,
 }
 
@@ -195,14 +196,14 @@ impl SoftwareOperation {
         Ok(unsafe { slice_or_empty(data, len) })
     }
 
-    /// Has OpenSSL fill in one parameter, and returns the length of the parameter's value.
+    /// Makes OpenSSL fill in one parameter, and returns the length of the parameter's value.
     fn get_param(&self, param: Param<'_>) -> Result<usize> {
         let mut params = [param, Param::END];
         // SAFETY: `self.context` is a valid `EVP_PKEY_CTX`, and `params` is terminated.
         let status =
             unsafe { (self.provider.evp.EVP_PKEY_CTX_get_params)(self.context, params.as_mut_ptr()) };
         check_status(status, "EVP_PKEY_CTX_get_params")?;
-        Ok(params[0].returned_len)
+        Ok(params[0].return_size)
     }
 }
 

@@ -1,24 +1,26 @@
-//! Results that are correct but rare. A fault plan can force them, to expose callers that don't expect them.
+//! Results that are correct but rare. A fault plan, the user's list of failures to inject, can force such a
+//! result to expose callers that don't expect it.
 
 use serde::{Deserialize, Serialize};
 
 use crate::function::Operation;
 use crate::{Algorithm, AwsService, Blob, Function, MechanismType};
 
-/// The maximum number of attempts at an unusual signature. One in 512 qualifies, so the chance that all
-/// attempts fail is below 2^-56.
+/// The maximum number of attempts to get an unusual signature. One signature in 512 qualifies, so the chance
+/// that all attempts fail is below 2^-56.
 const MAX_SIGNING_ATTEMPTS: usize = 20_000;
 
 /// A result that the standards allow, but that tests hardly ever encounter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UnusualAnswer {
-    /// An ECDSA signature whose `r` is a byte shorter in DER than usual.
+    /// An ECDSA signature whose `r` starts with a zero byte, so that its DER encoding is shorter than normal.
     LeadingZeroR,
-    /// An ECDSA signature whose `s` is a byte shorter in DER than usual.
+    /// The same for the signature's `s`.
     LeadingZeroS,
     /// A list or a search returns one item, although the caller requested more.
     ShortPage,
-    /// An empty slot and an uninitialized token come first in the slot list.
+    /// The slot list starts with an empty slot and an uninitialized token, instead of the application's
+    /// token.
     OtherSlot,
 }
 
@@ -68,16 +70,16 @@ impl UnusualAnswer {
         !self.is_signature() || algorithm == Some(Algorithm::Ecdsa)
     }
 
-    /// Returns whether the answer is a signature. The signer produces unusual signatures, whereas the module
-    /// produces the other answers.
+    /// Returns whether the answer is a signature. Such an answer is produced where the signing happens, with
+    /// [`Self::sign`].
     pub const fn is_signature(self) -> bool {
         matches!(self, Self::LeadingZeroR | Self::LeadingZeroS)
     }
 
     /// Calls `sign` repeatedly until the signature has the unusual form `answer`.
     ///
-    /// Signs only once if `answer` doesn't apply to `mechanism`. `sign` must return signatures in the format
-    /// of PKCS#11: `r`, followed by `s`.
+    /// Signs only once if `answer` is `None` or doesn't apply to `mechanism`. `sign` must return signatures
+    /// in the PKCS#11 format: `r`, followed by `s`.
     ///
     /// # Errors
     ///
@@ -106,8 +108,8 @@ impl UnusualAnswer {
         let (r, s) = signature.split_at(signature.len() / 2);
         let integer = if self == Self::LeadingZeroR { r } else { s };
 
-        // DER keeps a leading zero if the next byte is 0x80 or more. The integer would then have its normal
-        // length, and wouldn't expose a caller that mishandles short integers.
+        // The zero must be followed by a byte below 0x80. Otherwise DER would keep the zero, and the integer
+        // wouldn't be short enough to expose a caller that mishandles short integers.
         matches!(integer, [0, ..0x80, ..])
     }
 }

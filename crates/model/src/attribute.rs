@@ -45,7 +45,7 @@ macro_rules! attribute_types {
                 }
             }
 
-            /// Returns the standard's name of the attribute.
+            /// Returns the attribute's name in the standard, such as `CKA_LABEL`; `None` if it's unknown.
             pub const fn name(self) -> Option<&'static str> {
                 match self {
                     $(Self::$name => Some(stringify!($source)),)*
@@ -164,13 +164,13 @@ attribute_types! {
 }
 
 impl AttributeType {
-    /// A pseudo-attribute with the public key of either half of a key pair, encoded as in
-    /// `CKA_PUBLIC_KEY_INFO`. Nodes return it with every profile, even where applications can't read
-    /// `CKA_PUBLIC_KEY_INFO`.
+    /// A Strongroom-specific attribute that returns the public key of either half of a key pair, encoded as
+    /// in `CKA_PUBLIC_KEY_INFO`. Nodes return it with every profile, even if the profile hides
+    /// `CKA_PUBLIC_KEY_INFO` from applications.
     pub const PUBLIC_HALF: Self = Self(ck::CKA_VENDOR_DEFINED | 0x5352_0001);
 
-    /// A pseudo-attribute through which `C_DigestKey` reads `CKA_VALUE`, even of a sensitive key. It exists
-    /// only in SoftHSM mode, and the module never passes it to the application.
+    /// A Strongroom-specific attribute through which `C_DigestKey` reads `CKA_VALUE`, even from a sensitive
+    /// key. It exists only in SoftHSM mode, and the module never passes it to the application.
     pub const DIGESTED_VALUE: Self = Self(ck::CKA_VENDOR_DEFINED | 0x5352_0002);
 
     /// Returns whether the attribute can hold secret key material. `CKA_VALUE` counts, although it isn't
@@ -229,7 +229,7 @@ impl Value {
             | (Self::Bytes(_), Shape::Bytes)
             | (Self::Mechanisms(_), Shape::Mechanisms)
             | (Self::Template(_), Shape::Template) => true,
-            (Self::Bytes(date), Shape::Date) => date.is_empty() || date.len() == 8,
+            (Self::Bytes(date), Shape::Date) => date.is_empty() || date.len() == "YYYYMMDD".len(),
             _ => false,
         }
     }
@@ -372,7 +372,7 @@ impl Attributes {
         self.iter().all(|(attribute, value)| attribute.shape().is_none_or(|shape| value.has_shape(shape)))
     }
 
-    /// Returns the index of an attribute, or as the error the index at which it would be inserted.
+    /// Returns `Ok` with the index of an attribute, or `Err` with the index at which it would be inserted.
     fn position(&self, attribute: AttributeType) -> Result<usize, usize> {
         self.0.binary_search_by_key(&attribute, |(attribute, _)| *attribute)
     }
@@ -393,11 +393,12 @@ impl<'de> Deserialize<'de> for Attributes {
 }
 
 thread_local! {
-    /// The number of nested templates that this thread is currently deserializing.
+    /// The number of nested templates that this thread is currently deserializing. It's a thread-local
+    /// because `Deserialize` has no parameter that could pass it down.
     static DEPTH: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Counts one level of nesting in [`DEPTH`] until it's dropped.
+/// Counts one level of nesting in [`DEPTH`] for as long as the guard exists.
 struct DepthGuard;
 
 impl DepthGuard {
@@ -425,7 +426,7 @@ impl FromIterator<(AttributeType, Value)> for Attributes {
         let mut attributes = Self(Vec::with_capacity(items.size_hint().0));
 
         for (attribute, value) in items {
-            // Most input is sorted already, and appending saves the binary search.
+            // Most input is already sorted, so appending usually works and saves the binary search.
             if attributes.0.last().is_none_or(|(last, _)| *last < attribute) {
                 attributes.0.push((attribute, value));
             } else {

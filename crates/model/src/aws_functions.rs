@@ -1,14 +1,18 @@
-//! The operations of the AWS APIs, by the names that fault plans and recordings use, such as `kms:Encrypt`.
+//! The operations of the emulated AWS APIs, with names such as `kms:Encrypt`.
+//!
+//! Fault plans (lists of failures to inject) and call recordings use these names alongside those of PKCS#11
+//! functions, which is why an operation is also called a *function* here.
 //!
 //! A test of the daemon checks that these lists match the operations that it serves.
 
-/// The result of a successful AWS call, in recordings and in the console.
+/// The result that recordings and the console show for a successful AWS call.
 pub const AWS_OK: &str = "OK";
-/// The result of an AWS call whose connection a fault plan has closed.
+/// The result that is shown for an AWS call if a fault plan has closed its connection.
 pub const AWS_NO_REPLY: &str = "ConnectionClosed";
 /// The exception with which all three APIs reject calls that exceed a rate limit.
 pub const AWS_THROTTLING: &str = "ThrottlingException";
-/// The only kind of AWS resource that can't be deleted.
+/// The name under which an issued certificate is listed among the AWS resources. It's the only kind of
+/// resource that can't be deleted.
 pub const ISSUED_CERTIFICATE: &str = "Private CA certificate";
 
 /// Expands to a list of names of the form `PREFIX:Operation`.
@@ -16,12 +20,12 @@ macro_rules! functions {
     ($prefix:literal: $($operation:ident)*) => { &[$(concat!($prefix, ":", stringify!($operation))),*] };
 }
 
-/// An AWS API into whose calls a fault plan can inject failures.
+/// An emulated AWS API, with its operations and its common exceptions.
 #[derive(Debug)]
 pub struct AwsService {
     /// The service prefix of the API's IAM actions, such as `kms`.
     pub prefix: &'static str,
-    /// The operations that change nothing.
+    /// The operations that don't change any resource.
     pub reading: &'static [&'static str],
     /// The operations that create, change or delete a resource.
     pub changing: &'static [&'static str],
@@ -105,7 +109,7 @@ impl AwsService {
         not_found: "CloudHsmResourceNotFoundException",
     };
 
-    /// All services into whose calls a fault plan can inject failures.
+    /// All emulated services.
     pub const ALL: [&'static Self; 3] = [&Self::KMS, &Self::PRIVATE_CA, &Self::CLOUDHSM];
 
     /// Returns the service that a name such as `kms:Encrypt` belongs to, or `None` for a PKCS#11 function.

@@ -1,4 +1,7 @@
-//! The metadata of backups, shared by the daemon, the command and the CloudHSM API.
+//! The metadata of backups, which the daemon, the `strongroom` command and the CloudHSM API share.
+//!
+//! A backup contains either one cluster or a whole *installation*: all clusters, AWS APIs and files of a
+//! daemon's home directory. The data itself is in a separate file, the backup's *archive*.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,8 +17,8 @@ pub struct BackupInfo {
     pub id: String,
     /// Whether the backup can be restored.
     pub state: BackupState,
-    /// The name that the cluster had when it was backed up. `serial`, `users` and `objects` describe this
-    /// cluster. In a backup of a whole installation, it's the default cluster, or empty if there was none.
+    /// The name of the backup's main cluster at the time of the backup. `serial`, `users` and `objects`
+    /// describe this cluster. For a whole installation, it's the default cluster, or empty if there was none.
     pub cluster: String,
     /// The cluster's serial number, 16 hex digits.
     pub serial: String,
@@ -31,16 +34,16 @@ pub struct BackupInfo {
     pub delete_at: Option<u64>,
     /// The ID of the original backup, if this backup is a copy.
     pub source: Option<String>,
-    /// The size of the backup's archive.
+    /// The size of the backup's archive, in bytes.
     pub bytes: u64,
     /// The number of officers and crypto users in the cluster.
     pub users: u64,
     /// The number of token objects in the cluster.
     pub objects: u64,
-    /// The sequence number, which orders backups by their creation. A copy from `strongroom backup copy` has
-    /// the number of its source.
+    /// The sequence number, which orders backups by creation. A copy from `strongroom backup copy` keeps the
+    /// number of its original.
     pub number: u64,
-    /// The HSM type, mode and quirks that the cluster emulated, if it had the profile `cloudhsm`.
+    /// The HSM type, mode and quirks that the cluster emulated, if it had the `cloudhsm` profile.
     pub cloudhsm_options: Option<CloudHsmOptions>,
     /// The owner and source of the backup, if it's a copy that the CloudHSM API created.
     pub origin: Option<BackupOrigin>,
@@ -48,7 +51,7 @@ pub struct BackupInfo {
     pub parts: BackupParts,
 }
 
-/// The parts of an installation that a backup contains besides [`BackupInfo::cluster`].
+/// What a backup contains besides its main cluster, [`BackupInfo::cluster`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BackupParts {
@@ -58,24 +61,26 @@ pub struct BackupParts {
     pub clusters: Vec<String>,
     /// The AWS APIs whose records the backup contains.
     pub apis: Vec<String>,
-    /// The parts that are missing because the daemon couldn't read them, as phrases such as "cluster hsm".
+    /// What the backup is missing because the daemon couldn't read it, as phrases such as "cluster hsm".
     pub missing: Vec<String>,
     /// Whether the additional clusters or the APIs' records contain keys, or anything else that users
     /// created.
     pub has_data: bool,
-    /// The serial number of each cluster, by name. The map is empty in entries from before format 5.
+    /// The serial number of each cluster, by name. The map is empty for backups from before format 5.
     pub serials: BTreeMap<String, String>,
-    /// Whether the cluster was deleted after this backup.
+    /// Whether the main cluster was deleted after this backup.
     pub is_final: bool,
-    /// The files that the configuration refers to. No backup contains them.
+    /// The files that the configuration refers to. They are only listed here, and aren't in the backup.
     pub referenced_files: Vec<String>,
 }
 
 impl BackupInfo {
     /// Returns the names of all clusters in the backup.
     pub fn clusters(&self) -> impl Iterator<Item = &str> {
-        let all = std::iter::once(&self.cluster).chain(&self.parts.clusters);
-        all.map(String::as_str).filter(|name| !name.is_empty())
+        let names = std::iter::once(&self.cluster).chain(&self.parts.clusters);
+
+        // The main cluster's name is empty if the installation had no default cluster.
+        names.map(String::as_str).filter(|name| !name.is_empty())
     }
 
     /// Returns whether the backup contains keys, or anything else that users created.
@@ -93,8 +98,8 @@ impl BackupInfo {
         self.state == BackupState::Ready && self.source.is_none()
     }
 
-    /// Returns the serial number of a cluster in the backup. Entries from before format 5 record only that of
-    /// [`Self::cluster`].
+    /// Returns the serial number of a cluster in the backup. Backups from before format 5 have a serial
+    /// number only for the main cluster.
     pub fn serial_of(&self, cluster: &str) -> Option<&str> {
         if cluster == self.cluster {
             return Some(&self.serial);
@@ -105,7 +110,7 @@ impl BackupInfo {
 }
 
 impl BackupParts {
-    /// Returns whether the backup contains only its cluster.
+    /// Returns whether all fields have their defaults, as in a plain backup of one cluster.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -136,8 +141,8 @@ pub enum BackupState {
     Ready,
     /// The backup will be deleted within seven days.
     PendingDeletion,
-    /// The backup's archive is missing or was modified. This state isn't stored, because the intact archive
-    /// can reappear.
+    /// The backup's archive is missing or was modified. This state is never stored, because the intact
+    /// archive may be put back.
     Damaged,
 }
 
@@ -147,7 +152,7 @@ pub enum BackupState {
 pub enum BackupReason {
     /// A user requested the backup.
     Requested,
-    /// The cluster was activated, and so got its first officer.
+    /// The cluster was activated, which created its first officer.
     Activated,
     /// A node was about to be added.
     NodeAdded,

@@ -8,15 +8,15 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 
 /// Bytes that are wiped when dropped and whose content is never printed.
 ///
-/// All key material, passwords and plaintexts are in a `Blob`, so that no code has to decide which bytes are
-/// secret.
+/// All key material, passwords and plaintexts are kept in a `Blob`, so that code never has to decide which of
+/// them to wipe.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Blob(Vec<u8>);
 
 /// Overwrites bytes with zeros, in a way that the compiler can't optimize away.
 ///
-/// The `zeroize` crate would write one volatile byte at a time, which for a mebibyte takes longer than
-/// encrypting it.
+/// This doesn't use `Zeroize`, which writes one volatile byte at a time. Wiping a mebibyte that way takes
+/// longer than encrypting it.
 pub fn wipe(bytes: &mut [u8]) {
     bytes.fill(0);
     zeroize::optimization_barrier(bytes);
@@ -24,7 +24,7 @@ pub fn wipe(bytes: &mut [u8]) {
 
 impl Zeroize for Blob {
     fn zeroize(&mut self) {
-        // The blob may once have been longer, so its spare capacity can hold secret bytes, too.
+        // The blob may once have been longer, so its spare capacity is wiped, too.
         self.0.resize(self.0.capacity(), 0);
         wipe(&mut self.0);
         self.0.clear();
@@ -63,6 +63,7 @@ impl Blob {
     /// Appends bytes. If the blob has to grow, its old buffer is wiped before it's freed.
     pub fn extend(&mut self, bytes: &[u8]) {
         let needed = self.0.len() + bytes.len();
+        // `Vec` would free its old buffer without wiping it, so the blob reallocates by hand.
         if needed > self.0.capacity() {
             let mut grown = Vec::with_capacity(needed.max(self.0.capacity() * 2));
             grown.extend_from_slice(&self.0);

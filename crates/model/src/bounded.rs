@@ -8,7 +8,7 @@ use std::marker::PhantomData;
 
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 
-/// The most elements for which memory is reserved in advance, whatever length the message declares.
+/// The maximum number of elements to reserve memory for in advance, whatever length the message declares.
 const MAX_PREALLOCATED: usize = 16;
 
 /// Reads a list of at most `N` elements, for `#[serde(deserialize_with)]`.
@@ -38,6 +38,7 @@ where
 
             let mut list = Vec::with_capacity(declared_len.min(MAX_PREALLOCATED));
             while let Some(element) = elements.next_element()? {
+                // Not every format declares a length in advance, so the bound is also checked here.
                 if list.len() == N {
                     return Err(A::Error::invalid_length(N + 1, &self));
                 }

@@ -1,13 +1,13 @@
-//! The constants of PKCS#11, with 64 bits on every system.
+//! The constants of PKCS#11, as 64-bit numbers on every system.
 //!
-//! `cryptoki-sys` defines the constants as `CK_ULONG`, which has 32 bits on Windows. Messages and stores use
-//! 64 bits, so that clients, daemons and home directories of different systems work together.
+//! `cryptoki-sys` defines the constants as `CK_ULONG`, which has only 32 bits on Windows. Strongroom's
+//! messages and databases always use 64 bits, so that they mean the same on every system.
 
-/// `CK_UNAVAILABLE_INFORMATION`. All its bits are set, so widening the 32-bit constant would give the wrong
-/// value.
+/// `CK_UNAVAILABLE_INFORMATION`, which has all bits set. It's defined separately, because widening the 32-bit
+/// constant would set only half of them.
 pub const CK_UNAVAILABLE_INFORMATION: u64 = u64::MAX;
 
-/// Defines each named constant of `cryptoki-sys` again as a `u64`.
+/// Redefines each listed constant of `cryptoki-sys` as a `u64`.
 macro_rules! widened {
     ($($name:ident)*) => {
         $(

@@ -6,15 +6,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::ck;
 
-/// The error message for a call whose idle session a fault plan has closed. The module recognizes the
-/// message, and closes the session on its side, too.
+// A fault plan is the user's list of failures to inject. Some of its faults also need an action in the
+// PKCS#11 module, which recognizes them by the following messages.
+
+/// The error message for a call after a fault plan has closed its idle session. The module then closes the
+/// session on its side, too.
 pub const IDLE_SESSION_ENDED: &str = "the HSM has ended the session, because it was idle (fault plan)";
-/// The error message for a call that a fault with `forget = "handles"` hits. The module recognizes the
-/// message, and changes the handles of all token objects.
+/// The error message of a fault with `forget = "handles"`. The module then changes the handles of all token
+/// objects.
 pub const HANDLES_CHANGED: &str =
     "the HSM has changed the handles of this process: search for the object again (fault plan)";
-/// The error message for all calls after a fault with `forget = "clients"`. The module detects the simulated
-/// restart by this message.
+/// The error message for all calls after a fault with `forget = "clients"`, which simulates a restart of the
+/// HSM.
 pub const NEEDS_REINITIALIZATION: &str =
     "the HSM has restarted: call C_Finalize and C_Initialize (fault plan)";
 
@@ -33,7 +36,7 @@ macro_rules! return_codes {
                 &[$(Self::$name),*]
             }
 
-            /// Returns the standard's name of the code, if Strongroom uses it.
+            /// Returns the code's name in the standard, or `None` if Strongroom doesn't use the code.
             pub const fn name(self) -> Option<&'static str> {
                 match self {
                     $(Self::$name => Some(stringify!($source)),)*
@@ -131,18 +134,18 @@ return_codes! {
 
 impl ReturnCode {
     /// Returns whether correct applications routinely get this code, so that it doesn't indicate a problem.
-    /// `has_reason` is true if the error has a message.
-    pub const fn is_expected(self, has_reason: bool) -> bool {
+    /// `has_message` says whether the code came with an error message.
+    pub const fn is_expected(self, has_message: bool) -> bool {
         match self {
             Self::BUFFER_TOO_SMALL
             | Self::CRYPTOKI_ALREADY_INITIALIZED
             | Self::USER_ALREADY_LOGGED_IN
             | Self::SIGNATURE_INVALID
             | Self::NO_EVENT => true,
-            // Applications routinely test whether an attribute or a function is available. But an error with
-            // a message means that a rule rejected the call.
+            // Applications routinely test whether an attribute or a function is available. But if there is a
+            // message, one of Strongroom's rules has rejected the call, which isn't routine.
             Self::ATTRIBUTE_TYPE_INVALID | Self::ATTRIBUTE_SENSITIVE | Self::FUNCTION_NOT_SUPPORTED => {
-                !has_reason
+                !has_message
             }
             _ => false,
         }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Handle(pub u64);
 
-/// The number of a node in its cluster, from 0.
+/// The number of a node (an emulated HSM) in its cluster, starting at 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub u16);
 
@@ -24,8 +24,12 @@ pub enum ObjectLocation {
     Node(NodeId),
 }
 
-// The handle of a session object has a flag in bit 62, the node's ID in bits 52 to 61, the node's boot count
-// in bits 32 to 51, and a serial number in bits 0 to 31.
+// The layout of a session object's handle:
+//
+// - Bit 62: `SESSION_FLAG`.
+// - Bits 52 to 61: the node's ID.
+// - Bits 32 to 51: the node's boot count.
+// - Bits 0 to 31: a serial number.
 const SESSION_FLAG: u64 = 1 << 62;
 const NODE_SHIFT: u32 = 52;
 const BOOT_SHIFT: u32 = 32;
@@ -34,17 +38,18 @@ impl Handle {
     /// The highest handle of a token object.
     pub const MAX_TOKEN: u64 = (1 << 61) - 1;
 
-    /// The lowest handle of a built-in object. No cluster creates enough token objects to reach this range.
+    /// The lowest handle of a built-in object, such as a `CKO_MECHANISM`. No cluster creates enough token
+    /// objects to reach this range.
     pub const FIRST_BUILT_IN: u64 = 1 << 60;
 
     /// The highest node ID that fits into the handle of a session object.
     pub const MAX_NODE_ID: u16 = 1023;
 
-    /// The most times a node can start before its session handles run out.
+    /// The maximum number of times that a node can start before it runs out of session object handles.
     pub const MAX_BOOTS: u64 = 1 << (NODE_SHIFT - BOOT_SHIFT);
 
-    /// Creates the handle of a session object. `boot` counts the starts of the node, and `serial` the objects
-    /// since the last start.
+    /// Creates the handle of a session object. `boot` counts how many times the node has started, and
+    /// `serial` counts the objects since its last start.
     ///
     /// # Panics
     ///
@@ -59,11 +64,12 @@ impl Handle {
         if self.0 & SESSION_FLAG == 0 {
             ObjectLocation::Cluster
         } else {
+            // `MAX_NODE_ID` has all ten bits set, so it also serves as the mask.
             ObjectLocation::Node(NodeId((self.0 >> NODE_SHIFT) as u16 & Self::MAX_NODE_ID))
         }
     }
 
-    /// Returns the key reference: the handle as the command and the console show it.
+    /// Returns the *key reference*: the handle as the `strongroom` command and the web console show it.
     pub fn reference(self) -> String {
         format!("{:#018x}", self.0)
     }

@@ -4,7 +4,7 @@
 pub fn hex(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
 
-    let nibbles = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    let nibbles = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0x0f]);
     let digits = nibbles.map(|nibble| DIGITS[usize::from(nibble)]);
     String::from_utf8(digits.collect()).expect("digits are ASCII")
 }

@@ -1,6 +1,7 @@
-//! The limits of PKCS#11 and of the profiles that several files need.
+//! The limits that several crates share: sizes of messages and objects, and counts of keys, users and
+//! connections.
 //!
-//! `docs/reference/limits.md` describes them for users.
+//! Some limits depend on a cluster's [`Profile`]. `docs/reference/limits.md` describes the limits for users.
 
 use std::ops::RangeInclusive;
 
@@ -14,7 +15,8 @@ pub const DEFAULT_PORT: u16 = 2223;
 /// The maximum size of a message in bytes, excluding its header. It allows for [`MAX_DATA`] plus the other
 /// fields.
 pub const MAX_FRAME: usize = MAX_DATA + 64 * 1024;
-/// The maximum data in one message to a node, in bytes. The module splits longer data into several messages.
+/// The maximum size of the data in one message to a node, in bytes. The module splits longer data into
+/// several messages.
 pub const MAX_DATA: usize = 16 * 1024 * 1024;
 /// The maximum number of random bytes in one response. The module sends several requests to get more.
 pub const MAX_RANDOM: usize = 1024 * 1024;
@@ -23,7 +25,7 @@ pub const MAX_RANDOM: usize = 1024 * 1024;
 pub const MAX_REQUESTED_ATTRIBUTES: usize = 4096;
 /// The maximum number of handles in one response to a search. The module requests the rest separately.
 pub const MAX_FOUND: usize = 4096;
-/// The maximum length of a cluster's serial number in a request, in bytes. Real serial numbers have 16.
+/// The maximum length of a cluster's serial number in a request, in bytes. A new cluster's has 16 digits.
 pub const MAX_SERIAL: usize = 64;
 
 // Attributes and objects
@@ -38,19 +40,20 @@ pub const MAX_ATTRIBUTE: usize = 256 * 1024;
 pub const MAX_OBJECT: usize = 400 * 1024;
 /// The maximum number of mechanism types in an attribute's value, so that the C array fits into
 /// [`MAX_ATTRIBUTE`] bytes.
-pub const MAX_MECHANISMS: usize = MAX_ATTRIBUTE / 8;
+pub const MAX_MECHANISMS: usize = MAX_ATTRIBUTE / size_of::<u64>();
 
-// Quorums
+// Quorums. An approval is a quorum token together with its approvers' signatures.
 
 /// The maximum number of approvals in one message. No operation needs more than 8.
 pub const MAX_APPROVALS_SENT: usize = 64;
-/// The maximum number of signatures that a node verifies for one approval, and that the audit log lists for
-/// one request. No operation needs more than 8, so the log lists every signature that matters.
+/// The maximum number of signatures that a node verifies for one approval. The audit log lists at most this
+/// many for one request, which covers all that matter, because no operation needs more than 8.
 pub const MAX_SIGNATURES: usize = 64;
 /// The maximum number of signatures that a message can carry for one approval. A node verifies at most
 /// [`MAX_SIGNATURES`].
 pub const MAX_SIGNATURES_SENT: usize = 128;
-/// The maximum number of signed challenges in one message. It allows for several from each node.
+/// The maximum number of signed challenges in one message, with which a user proves possession of a private
+/// key. It allows for several challenges from each node.
 pub const MAX_CHALLENGES_SENT: usize = 4 * MAX_NODES;
 /// The maximum number of quorum tokens in a cluster (AWS CloudHSM User Guide, "Using CloudHSM CLI to manage
 /// quorum authentication":
@@ -78,7 +81,7 @@ pub const MAX_UNOWNED_BYTES: usize = 64 * 1024 * 1024;
 /// The maximum number of keys with the `standard` and `strict` profiles. The cluster's token keys and the
 /// session keys of one node count together.
 pub const MAX_KEYS: usize = 2_000_000;
-/// How long a masked object or user stays valid for insertion into a clone of the cluster, in seconds.
+/// How long an exported (masked) object or user can be inserted into a clone of its cluster, in seconds.
 pub const MASKED_SECONDS: u64 = 600;
 
 // Clients and connections
@@ -88,17 +91,18 @@ pub const MAX_SESSION_OBJECTS: usize = 100_000;
 /// The maximum number of multi-part operations that a process and its forked children have on one node.
 pub const MAX_OPERATIONS: usize = 4096;
 /// The maximum memory that a node holds for its clients between their calls, in bytes. Session objects count,
-/// and so do operations that must buffer all their data. Unauthenticated clients can use only the first half.
+/// and so do operations that must buffer all their data. Unauthenticated clients are limited to the first
+/// half.
 pub const MAX_HELD: usize = 1024 * 1024 * 1024;
 /// The maximum number of PKCS#11 sessions in one process.
 pub const MAX_SESSIONS: usize = 65_536;
 /// The maximum number of connections to one node.
 pub const MAX_CONNECTIONS: usize = 4096;
-/// The maximum number of a daemon's connections that use shared memory, at most 128 KiB each. Further
-/// connections use only their sockets.
+/// The maximum number of a daemon's connections that have a mailbox: a shared memory region of at most 128
+/// KiB. Further connections use only their sockets.
 pub const MAX_MAILBOXES: usize = 1024;
-/// The maximum total size of a daemon's data areas, the additional shared memory for large payloads, in
-/// bytes.
+/// The maximum total size of a daemon's data areas, in bytes. A data area is additional shared memory for one
+/// connection's large payloads.
 pub const MAX_DATA_AREAS: usize = 256 * 1024 * 1024;
 /// The maximum number of concurrent TLS handshakes with one node. A further handshake aborts the oldest.
 pub const MAX_HANDSHAKES: usize = 128;
@@ -119,7 +123,8 @@ pub const MIN_PASSWORD: usize = 4;
 pub const MAX_PASSWORD: usize = 255;
 /// The number of consecutive wrong passwords that locks a user with the `standard` and `strict` profiles.
 pub const MAX_LOGIN_FAILURES: u32 = 10;
-/// The lifetime of a login ticket in seconds (30 days). An active client renews its ticket halfway through.
+/// The lifetime of a login ticket, which a client presents in place of the password, in seconds (30 days). An
+/// active client renews its ticket halfway through.
 pub const TICKET_SECONDS: u64 = 30 * 24 * 3600;
 
 // Secret keys and their derivation
@@ -129,7 +134,7 @@ pub const MAX_PRF_FIELDS: usize = 64;
 /// The maximum number of additional keys that one derivation creates besides its first key.
 pub const MAX_FURTHER_KEYS: usize = 32;
 /// The maximum number of iterations in a password-based key generation, summed over all blocks of the key.
-/// The maximum takes a few seconds.
+/// That many iterations take a few seconds.
 pub const MAX_PBE_ITERATIONS: u32 = 4_000_000;
 /// The minimum length of a key that is extracted from another key, in bytes: the 112 bits of NIST SP
 /// 800-131A. A shorter key could be found by brute force (docs/reference/attacks.md, A13).
@@ -139,9 +144,9 @@ pub const MAX_SECRET: usize = 4096;
 
 // The `cloudhsm` profile
 
-/// The lengths of CloudHSM's RSA moduli in bits.
+/// The range of RSA modulus sizes on CloudHSM, in bits.
 pub const CLOUDHSM_RSA_BITS: RangeInclusive<u64> = 2048..=4096;
-/// The lengths of CloudHSM's generic secrets in bytes.
+/// The range of generic secret lengths on CloudHSM, in bytes.
 pub const CLOUDHSM_SECRET_LENGTHS: RangeInclusive<u64> = 1..=800;
 /// The maximum number of characters in a label on CloudHSM.
 pub const CLOUDHSM_LABEL: usize = 127;
@@ -171,7 +176,7 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Returns the limits of a profile.
+    /// Returns the limits of a profile with its default HSM type. [`Self::under`] also considers the type.
     pub const fn of(profile: Profile) -> Self {
         match profile {
             Profile::Standard | Profile::Strict => Self {

@@ -21,13 +21,13 @@ pub enum ObjectClass {
     DomainParameters,
     /// `CKO_TRUST`.
     Trust,
-    /// `CKO_HW_FEATURE`: built in.
+    /// `CKO_HW_FEATURE`, which is [built in](Self::is_built_in).
     HwFeature,
-    /// `CKO_MECHANISM`: built in.
+    /// `CKO_MECHANISM`, which is built in.
     Mechanism,
-    /// `CKO_PROFILE`: built in.
+    /// `CKO_PROFILE`, which is built in.
     Profile,
-    /// `CKO_VALIDATION`: built in.
+    /// `CKO_VALIDATION`, which is built in.
     Validation,
 }
 
@@ -223,7 +223,7 @@ impl KeyType {
         )
     }
 
-    /// Returns the length of keys in bytes, if the type allows only one.
+    /// Returns the key length in bytes if the type has a fixed length.
     pub const fn only_len(self) -> Option<usize> {
         match self {
             Self::Des => Some(8),
@@ -283,9 +283,10 @@ impl Usage {
     }
 }
 
-/// The properties of an object that clients cache, so that `C_SignInit` and length queries need no request.
+/// The properties of an object that clients cache, so that `C_SignInit` and length queries don't have to
+/// contact a node.
 ///
-/// The node doesn't rely on the client's checks, and repeats all of them.
+/// A node doesn't trust the checks that a client makes with these properties, and repeats all of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectInfo {
     /// The object's handle.

@@ -1,4 +1,5 @@
-//! A cluster's profile, and the HSM type, mode and quirks that go with the `cloudhsm` profile.
+//! A cluster's [`Profile`] (its set of rules), and the options of the `cloudhsm` profile: the HSM type, the
+//! FIPS mode, and the [`Quirk`]s (CloudHSM behaviors that can be turned on or off).
 
 use std::ffi::c_ulong;
 use std::fmt;
@@ -12,8 +13,8 @@ use crate::{Error, Profile, Quirk, Quirks, Result, ReturnCode};
 pub const CLOUDHSM_TOKEN_LABEL: &str = "hsm1";
 /// The ID of the first slot in AWS's PKCS#11 library.
 const FIRST_CLOUDHSM_SLOT: u64 = 0x2000_0000_0000_0001;
-/// The 32-bit alias of [`FIRST_CLOUDHSM_SLOT`]. It's neither 0 nor the truncated ID, so that an application
-/// that assumes slot 0 or truncates the ID still fails.
+/// The 32-bit alias of [`FIRST_CLOUDHSM_SLOT`]. It's deliberately neither 0 nor the truncated ID. An
+/// application that assumes slot 0 or truncates the ID must fail here, as it would on CloudHSM.
 const FIRST_SLOT_ALIAS: u64 = 0x2000_0001;
 
 /// The profile of a cluster and its options.
@@ -23,7 +24,7 @@ pub struct ProfileSettings {
     pub profile: Profile,
     /// The options that apply if the profile is `cloudhsm`.
     pub cloudhsm_options: CloudHsmOptions,
-    /// The client library whose rules apply to the current request. This isn't a setting of the cluster.
+    /// The client library whose rules apply. Unlike the other fields, it can differ for each request.
     pub library: Library,
 }
 
@@ -31,14 +32,14 @@ pub struct ProfileSettings {
 /// profile has separate rules for each library.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Library {
-    /// The PKCS#11 library. Its rules also apply to the command and to OpenSSL.
+    /// The PKCS#11 library. Its rules also apply to the `strongroom` command and to OpenSSL.
     #[default]
     Pkcs11,
     /// The JCE provider for Java.
     Jce,
-    /// The PKCS#11 library with its option for ECDH without a KDF. It needs protocol 14.
+    /// The PKCS#11 library with its option for ECDH without a KDF. It needs wire protocol version 14.
     Pkcs11WithPlainEcdh,
-    /// The PKCS#11 library with its option for certificate storage. It needs protocol 15.
+    /// The PKCS#11 library with its option for certificate storage. It needs wire protocol version 15.
     Pkcs11WithCertificates,
 }
 
@@ -115,7 +116,7 @@ impl ProfileSettings {
 
     /// Returns the ID of the slot at position `index` in the client's configuration.
     pub fn slot_id(self, index: usize) -> u64 {
-        // AWS's slot IDs don't fit into a 32-bit `CK_ULONG`, as on Windows.
+        // AWS's slot IDs don't fit into the 32-bit `CK_ULONG` of Windows, so there the IDs start at 0.
         let has_vendor_ids = self.has(Quirk::VendorSlotIds) && size_of::<c_ulong>() == size_of::<u64>();
         let first_id = if has_vendor_ids { FIRST_CLOUDHSM_SLOT } else { 0 };
         first_id + index as u64
@@ -127,8 +128,8 @@ impl ProfileSettings {
     }
 }
 
-/// Returns an alias for a slot ID that fits into Java's `int`. The module accepts the alias in place of the
-/// ID.
+/// Returns a short alias for one of AWS's slot IDs, so that it fits into Java's `int`. The module accepts the
+/// alias in place of the ID. Other IDs are returned unchanged.
 pub fn slot_alias(id: u64) -> u64 {
     id.checked_sub(FIRST_CLOUDHSM_SLOT).map_or(id, |index| FIRST_SLOT_ALIAS + index)
 }
@@ -137,7 +138,8 @@ impl CloudHsmOptions {
     /// Returns the default options for an HSM type and mode. Only `hsm1.medium` is known to require unique
     /// key IDs.
     pub const fn of(hsm: HsmType, mode: Mode) -> Self {
-        Self { hsm, mode, quirks: Quirks::DEFAULT.with(Quirk::UniqueIds, matches!(hsm, HsmType::Hsm1)) }
+        let has_unique_ids = matches!(hsm, HsmType::Hsm1);
+        Self { hsm, mode, quirks: Quirks::DEFAULT.with(Quirk::UniqueIds, has_unique_ids) }
     }
 
     /// Returns the options after a migration to another HSM type or mode. Quirks that the user has changed

@@ -9,8 +9,8 @@ use crate::{Error, Result, ReturnCode};
 
 /// Defines [`Quirk`] from rows of the form `Variant = "name", default;`.
 ///
-/// A row ends in `permits` if the quirk lifts a rule instead of adding one. The doc comment of a row is also
-/// the quirk's description in `docs/reference/quirks.md`.
+/// A row ends in `permits` if the quirk lifts a rule instead of adding one. Each row's doc comment is also
+/// published as the quirk's description in `docs/reference/quirks.md`.
 macro_rules! quirks {
     ($($(#[doc = $doc:literal])* $name:ident = $word:literal, $default:literal $(, $permits:ident)?;)*) => {
         /// A behavior of AWS CloudHSM that can be turned on and off, because it isn't known exactly or
@@ -52,8 +52,8 @@ macro_rules! quirks {
     };
 }
 
-// Add new quirks at the end, because protocol 13 identifies the first 32 by their positions. A new quirk is
-// off in existing clusters.
+// Add new quirks at the end, because version 13 of the wire protocol identifies the first 32 by their
+// positions. A new quirk is off in existing clusters.
 quirks! {
     /// Attribute templates must follow AWS's tables of allowed, required and default attributes.
     VendorTemplates = "vendor-templates", true;
@@ -149,8 +149,8 @@ quirks! {
 
 /// A set of quirks.
 ///
-/// A bit is set if its quirk differs from `ON_WITHOUT_BITS`, because released libraries decode the set that
-/// way. No stored or wire format depends on the width of the integer.
+/// Each quirk has one bit. A set bit doesn't mean "on", but "different from `ON_WITHOUT_BITS`", because
+/// released libraries decode the set that way. No stored or wire format depends on the width of the integer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Quirks(u64);
 
@@ -159,7 +159,7 @@ pub struct Quirks(u64);
 #[serde(try_from = "String")]
 pub struct QuirkSwitch(pub Quirk, pub bool);
 
-/// The quirks that are on in a set whose bits are all zero. They are the defaults of Strongroom 0.3.
+/// The quirks that are on if all bits of a [`Quirks`] are zero. They were the defaults in Strongroom 0.3.
 const ON_WITHOUT_BITS: u64 = 0b1_1010_1111_1111;
 
 impl Quirk {
@@ -208,7 +208,8 @@ impl Quirks {
         switches.iter().fold(self, |quirks, &QuirkSwitch(quirk, on)| quirks.with(quirk, on))
     }
 
-    /// Returns the set restricted to the first 32 quirks, because released programs decode only 32 bits.
+    /// Returns the set with only the bits of the first 32 quirks, for released programs that decode only 32
+    /// bits.
     #[must_use]
     pub const fn in_32_bits(self) -> Self {
         Self(self.0 & u32::MAX as u64)
@@ -263,8 +264,8 @@ impl FromStr for QuirkSwitch {
     }
 }
 
-/// Parses a switch in a configuration file. The error is a fixed text, because errors about such files never
-/// quote a value.
+/// Parses a switch in a configuration file. The error is a fixed message, because errors about configuration
+/// files never quote a value.
 impl TryFrom<String> for QuirkSwitch {
     type Error = &'static str;
 

@@ -1,5 +1,7 @@
-//! Quorum approval (M of N) and related access controls: the services, the enforcement of mutual TLS, and the
-//! ACLs of keys.
+//! Quorum approval (M of N) and related access controls: the enforcement of mutual TLS, and the ACLs of keys.
+//!
+//! To perform a protected operation, a user generates a *quorum token*, and approvers sign it. The *quorum
+//! value* is the number of approvals that the operation needs.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, Result, Role, UserName, at_most, limits};
 
-/// A group of operations that a quorum token can approve (AWS CloudHSM User Guide, "Supported AWS CloudHSM
+/// A group of operations that share a quorum value (AWS CloudHSM User Guide, "Supported AWS CloudHSM
 /// service names and types for quorum authentication with CloudHSM CLI":
 /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/quorum-auth-chsm-cli-service-names.html>).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -59,7 +61,8 @@ impl Service {
         if self.is_for_a_key() { Role::CryptoUser } else { Role::Admin }
     }
 
-    /// Returns whether the service's tokens apply to one key. The key then defines the quorum value.
+    /// Returns whether each quorum token of the service applies to a single key. That key then defines the
+    /// quorum value.
     pub const fn is_for_a_key(self) -> bool {
         matches!(self, Self::KeyManagement | Self::KeyUsage)
     }
@@ -122,8 +125,8 @@ impl FromStr for MtlsEnforcement {
     }
 }
 
-/// The access control list of a key: the users that share it, and its quorum values. The quorum values can't
-/// change after the key is created.
+/// The access control list of a key: the users that it's shared with, and its quorum values. The quorum
+/// values can't change after the key is created.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyAcl {
     /// The crypto users that the key is shared with.
@@ -143,8 +146,8 @@ impl KeyAcl {
 
     /// Returns the service and the number of approvals needed to wrap the key, or to wrap or unwrap with it.
     ///
-    /// Wrapping needs at least as many approvals as using the key, because a wrapped key can be used
-    /// elsewhere without approvals (docs/reference/attacks.md, A32).
+    /// Wrapping needs at least as many approvals as using the key. Otherwise it would bypass the quorum,
+    /// because a wrapped key can be used elsewhere without approvals (docs/reference/attacks.md, A32).
     pub fn wrap_quorum(&self) -> (Service, u8) {
         if self.manage_quorum > 1 {
             (Service::KeyManagement, self.manage_quorum.max(self.use_quorum))

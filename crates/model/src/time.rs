@@ -44,14 +44,15 @@ impl DateTime {
     /// Converts to seconds since 1970, clamping earlier times to 0. Returns `None` for a date or time that
     /// doesn't exist.
     pub fn to_unix(self) -> Option<u64> {
-        // In Unix time, a leap second has the same number as the second that follows it.
-        let leap = u8::from(self.second == 60);
+        // A `Time` has no second 60, so a leap second is converted as second 59 plus one. In Unix
+        // time, it then has the same number as the second that follows it.
+        let leap_second = u8::from(self.second == 60);
 
         let month = Month::try_from(self.month).ok()?;
         let date = Date::from_calendar_date(self.year.into(), month, self.day).ok()?;
-        let time = Time::from_hms(self.hour, self.minute, self.second - leap).ok()?;
+        let time = Time::from_hms(self.hour, self.minute, self.second - leap_second).ok()?;
 
-        let seconds = date.with_time(time).assume_utc().unix_timestamp() + i64::from(leap);
+        let seconds = date.with_time(time).assume_utc().unix_timestamp() + i64::from(leap_second);
         Some(u64::try_from(seconds).unwrap_or(0))
     }
 }

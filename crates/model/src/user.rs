@@ -1,4 +1,4 @@
-//! User names, roles and profiles.
+//! User names and roles, and the [`Profile`] that selects a cluster's rules.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, Result};
 
-/// The name of the officer that every new cluster has, and that `CKU_SO` logs in as.
+/// The name of every new cluster's first officer (user administrator). `CKU_SO` logs in as this user.
 pub const FIRST_OFFICER: &str = "admin";
 /// The default name of a new crypto user.
 pub const FIRST_USER: &str = "app";
@@ -23,8 +23,8 @@ pub enum Role {
     /// The user `admin` before the cluster is activated. Setting the password turns this user into an
     /// officer.
     UnactivatedAdmin,
-    /// Appliance user, `app_user`: CloudHSM's nodes copy state as this user. Clients can't log in with this
-    /// role.
+    /// Appliance user, `app_user`: the user with which CloudHSM's nodes copy state among themselves. Clients
+    /// can't log in with this role.
     Appliance,
 }
 
@@ -69,12 +69,12 @@ impl UserName {
     /// The maximum length of a name in bytes.
     pub const MAX_LEN: usize = 31;
 
-    /// Returns the name of the officer that every new cluster has.
+    /// Returns [`FIRST_OFFICER`] as a user name.
     pub fn first_officer() -> Self {
         Self(FIRST_OFFICER.to_owned())
     }
 
-    /// Returns the default name of a new crypto user.
+    /// Returns [`FIRST_USER`] as a user name.
     pub fn first_user() -> Self {
         Self(FIRST_USER.to_owned())
     }

@@ -1,4 +1,4 @@
-//! Matches names against patterns with `*` wildcards, for fault plans and `explore`.
+//! Matches names against patterns with `*` wildcards, such as `C_Sign*`.
 
 /// Returns whether the name of a function matches a pattern, ignoring ASCII case.
 pub fn matches_function(pattern: &str, function: &str) -> bool {
@@ -10,8 +10,10 @@ pub fn matches(pattern: &str, name: &str) -> bool {
     let Some((prefix, after_prefix)) = pattern.split_once('*') else { return pattern == name };
     let Some(mut rest) = name.strip_prefix(prefix) else { return false };
 
-    // Each literal between two stars matches as early as possible, which leaves the most text for the others.
     let (middle, suffix) = after_prefix.rsplit_once('*').unwrap_or(("", after_prefix));
+
+    // Each literal between two stars is matched as early as possible. That leaves the most text for the
+    // following literals, so no backtracking is needed.
     for literal in middle.split('*') {
         let Some((_, after_literal)) = rest.split_once(literal) else { return false };
         rest = after_literal;

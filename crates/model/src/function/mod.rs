@@ -1,7 +1,7 @@
 //! The functions of PKCS#11 3.2 and their properties. `table.rs` has a row for each function.
 //!
-//! Messages, fault plans and recordings identify a function by a string instead of a [`Function`], because
-//! they can also refer to AWS operations.
+//! Messages, fault plans (lists of failures to inject) and call recordings identify a function by a string
+//! instead of a [`Function`], because that string can also name an AWS operation.
 
 mod operation;
 mod table;
@@ -74,8 +74,8 @@ impl Function {
         self.row().continues
     }
 
-    /// Returns whether the module handles the function without notifying the daemon, so that no fault plan
-    /// can fail it.
+    /// Returns whether the module handles the function without notifying the daemon. A fault plan can't
+    /// inject a failure into such a function.
     pub const fn is_local(self) -> bool {
         self.has_any_flag(LOCAL)
     }
@@ -102,7 +102,7 @@ impl Function {
     }
 
     /// Returns whether the function can deliver a result that a program needs, such as a signature or a new
-    /// key. Other functions only prepare such results.
+    /// key, as opposed to a preparatory step such as `C_SignInit`.
     pub const fn gives_result(self) -> bool {
         self.has_any_flag(CREATES | RESULT)
     }
@@ -130,8 +130,8 @@ impl Function {
         self.has_any_flag(KEY) || self.operation().is_some_and(Operation::uses_key)
     }
 
-    /// Returns whether the function is message-based (PKCS#11 3.0). Ciphers take different parameter
-    /// structures in such functions.
+    /// Returns whether the function belongs to the message-based API of PKCS#11 3.0, in which ciphers take
+    /// different parameter structures.
     pub const fn is_for_messages(self) -> bool {
         self.has_any_flag(MESSAGE)
     }
@@ -177,7 +177,7 @@ pub enum Scope {
 /// The step of an operation that a function performs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// A call that needs no other call, such as `C_WrapKey`.
+    /// A call that stands alone, such as `C_WrapKey`.
     Complete,
     /// The start of an operation, such as `C_SignInit`.
     Init,
@@ -240,7 +240,7 @@ const fn init(operation: Operation) -> Row {
     step(operation, Stage::Init, &[])
 }
 
-/// Returns the row for a step of the operations that the `Init` functions in `continues` start.
+/// Returns the row for one step of an operation. `continues` lists the `Init` functions that must precede it.
 const fn step(operation: Operation, stage: Stage, continues: &'static [Function]) -> Row {
     Row { operation: Some(operation), stage, continues, ..SESSION }
 }

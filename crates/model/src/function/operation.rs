@@ -47,7 +47,7 @@ operations! {
 }
 
 impl Operation {
-    /// Parses the name that twin files use for an operation, such as `sign-recover`.
+    /// Parses an operation's name, such as `sign-recover`, in the form that [`fmt::Display`] writes.
     pub fn parse(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|operation| operation.name() == name)
     }

@@ -1,8 +1,9 @@
 //! The table of PKCS#11's functions.
 //!
-//! A row starts from a function's scope (`MODULE`, `SLOT` or `SESSION`) or from its step in an operation, and
-//! adds flags. `mod.rs` defines these building blocks, and [`Function`](super::Function) has a documented
-//! method for each property.
+//! Each row starts with the function's scope (`MODULE`, `SLOT` or `SESSION`) or with its step in an
+//! operation, and adds flags. `mod.rs` defines these building blocks, and [`Function`](super::Function)
+//! documents each property on the method that returns it. For example, `RESULT` marks a call that delivers an
+//! output, and `LOCAL` one that the module handles without the daemon.
 
 /// Invokes `$macro` with one entry of the form `NAME: ROW;` for each function of PKCS#11 3.2.
 #[macro_export]

@@ -1,7 +1,7 @@
-//! The table of algorithms: the family that implements each one, and the length of its results.
+//! The table of algorithms, with the [`Family`] that implements each one and the length of its output.
 
 use super::algorithm_sizes::{
-    AES_BLOCK, DES_BLOCK, ML_DSA_SIGNATURES, PKCS1_OVERHEAD, POLY1305_TAG, SLH_DSA_SIGNATURES,
+    AES_BLOCK, DES_BLOCK, ML_DSA_SIGNATURES, PKCS1_OVERHEAD, POLY1305_TAG, SEMIBLOCK, SLH_DSA_SIGNATURES,
 };
 use super::{Family, ResultLength};
 
@@ -50,8 +50,8 @@ algorithms! {
     RsaOaep: Rsa, RsaOaep;
     /// Raw RSA.
     RsaX509: Rsa, RsaBlock { overhead: 0 };
-    /// AES key wrap with padding under a temporary AES key. The output starts with that key, encrypted with
-    /// RSAES-OAEP.
+    /// RSA-AES key wrap. A temporary AES key wraps the target key (RFC 5649), and the output starts with that
+    /// AES key, encrypted with RSAES-OAEP.
     RsaAesKeyWrap: Rsa;
     /// Elliptic-curve key-pair generation.
     EcKeyPairGen: Ec;
@@ -60,8 +60,8 @@ algorithms! {
     /// Elliptic-curve Diffie-Hellman, including Montgomery curves (RFC 7748). It also implements
     /// `CKM_ECDH1_COFACTOR_DERIVE`, because all supported short Weierstrass curves have cofactor 1.
     Ecdh: Ec;
-    /// AES key wrap with padding under an AES key from ECDH with an ephemeral key pair. The output starts
-    /// with the ephemeral public key.
+    /// ECDH-AES key wrap. ECDH with an ephemeral key pair yields an AES key that wraps the target key (RFC
+    /// 5649), and the output starts with the ephemeral public key.
     EcdhAesKeyWrap: Ec;
     /// Key-pair generation on an Edwards curve.
     EdwardsKeyPairGen: Edwards;
@@ -101,7 +101,7 @@ algorithms! {
     AesCts: Aes, Stealing { held: AES_BLOCK + 1 };
     /// AES key wrap, RFC 3394.
     AesKw: Aes, KeyWrap;
-    /// AES key wrap with PKCS#7 padding to half blocks.
+    /// AES key wrap (RFC 3394) of data with PKCS#7 padding to a multiple of 8 bytes.
     AesKwPkcs7: Aes, KeyWrapPkcs7;
     /// AES key wrap with padding, RFC 5649.
     AesKwp: Aes, KeyWrapPad;
@@ -157,7 +157,7 @@ algorithms! {
     MlDsaKeyPairGen: MlDsa;
     /// Pure ML-DSA, which signs the message itself.
     MlDsa: MlDsa, OfSet(ML_DSA_SIGNATURES);
-    /// HashML-DSA that hashes the message with the hash in the mechanism's name.
+    /// HashML-DSA, where the token hashes the message with the hash in the mechanism's name.
     HashMlDsa: MlDsa, OfSet(ML_DSA_SIGNATURES);
     /// HashML-DSA over a digest that the caller has computed.
     MlDsaOfDigest: MlDsa, OfSet(ML_DSA_SIGNATURES);
@@ -167,7 +167,7 @@ algorithms! {
     SlhDsaKeyPairGen: SlhDsa;
     /// Pure SLH-DSA, which signs the message itself.
     SlhDsa: SlhDsa, OfSet(SLH_DSA_SIGNATURES);
-    /// HashSLH-DSA that hashes the message with the hash in the mechanism's name.
+    /// HashSLH-DSA, where the token hashes the message with the hash in the mechanism's name.
     HashSlhDsa: SlhDsa, OfSet(SLH_DSA_SIGNATURES);
     /// HashSLH-DSA over a digest that the caller has computed.
     SlhDsaOfDigest: SlhDsa, OfSet(SLH_DSA_SIGNATURES);
@@ -185,15 +185,15 @@ algorithms! {
     DhDerive: Dh;
     /// Diffie-Hellman key agreement as in ANSI X9.42.
     X942Derive: Dh;
-    /// DES in OFB with segments of 64 bits.
+    /// DES-OFB with segments of 64 bits.
     DesOfb64: Des, Bytes;
-    /// DES in OFB with segments of 8 bits.
+    /// DES-OFB with segments of 8 bits.
     DesOfb8: Des, Bytes;
-    /// DES in CFB with segments of 64 bits.
+    /// DES-CFB with segments of 64 bits.
     DesCfb64: Des, Bytes;
-    /// DES in CFB with segments of 8 bits.
+    /// DES-CFB with segments of 8 bits.
     DesCfb8: Des, Bytes;
-    /// RSA with the padding of ANSI X9.31.
+    /// RSA with ANSI X9.31 padding.
     RsaX931: Rsa, Modulus;
     /// Verifiable generation of domain parameters from a seed (FIPS 186-4 appendix A.1.1.2).
     SeededParameterGen: Dh;
@@ -267,9 +267,9 @@ algorithms! {
     Tls12KeyAndMac: Kdf;
     /// The keys of a TLS 1.2 connection, without initialization vectors.
     Tls12KeySafe: Kdf;
-    /// The verify data of a `Finished` message of TLS.
+    /// The verify data of a TLS `Finished` message.
     TlsMac: Kdf, TlsFinished;
-    /// Key material exporter of TLS (RFC 5705).
+    /// The TLS keying material exporter (RFC 5705).
     TlsKdf: Kdf;
     /// IKEv2's prf+.
     Ike2PrfPlus: Kdf;
@@ -292,8 +292,9 @@ impl Algorithm {
                 Some(AES_BLOCK)
             }
             DesCbc | DesCbcPad | DesOfb64 | DesOfb8 | DesCfb64 | DesCfb8 => Some(DES_BLOCK),
-            AesKw | AesKwPkcs7 => Some(8),
-            AesKwp => Some(4),
+            AesKw | AesKwPkcs7 => Some(SEMIBLOCK),
+            // RFC 5649 uses the other half of the semiblock for the length of the data.
+            AesKwp => Some(SEMIBLOCK / 2),
             _ => None,
         }
     }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::algorithm_sizes::AES_BLOCK;
 use super::{Hash, Params};
 use crate::{Attributes, Blob, Handle, at_most, ck, limits};
 
@@ -10,7 +11,7 @@ use crate::{Attributes, Blob, Handle, at_most, ck, limits};
 pub enum Prf {
     /// HMAC with this hash.
     Hmac(Hash),
-    /// AES-CMAC. The key must have one of the lengths of AES keys.
+    /// AES-CMAC. The key must have a valid AES key length.
     Cmac,
 }
 
@@ -20,7 +21,7 @@ impl Prf {
     pub const fn len(self) -> usize {
         match self {
             Self::Hmac(hash) => hash.len(),
-            Self::Cmac => 16,
+            Self::Cmac => AES_BLOCK,
         }
     }
 }
@@ -34,7 +35,7 @@ pub struct NumberFormat {
     pub bits: u8,
 }
 
-/// One field of the PRF's input in a derivation of NIST SP 800-108 (`CK_PRF_DATA_PARAM`).
+/// One field of the PRF's input in a NIST SP 800-108 derivation (`CK_PRF_DATA_PARAM`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KbkdfField {
     /// The iteration variable of the feedback and double-pipeline modes: K(i-1) or A(i).
@@ -54,7 +55,7 @@ pub enum KbkdfField {
     Key(Handle),
 }
 
-/// Parameters of the mechanisms of NIST SP 800-108 (`CK_SP800_108_KDF_PARAMS`,
+/// Parameters of the key-based KDFs (KBKDF) of NIST SP 800-108 (`CK_SP800_108_KDF_PARAMS`,
 /// `CK_SP800_108_FEEDBACK_KDF_PARAMS`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Kbkdf {
@@ -130,7 +131,7 @@ pub struct ConnectionSizes {
     pub iv: u32,
 }
 
-/// Parameters of the mechanisms of TLS and SSL 3.0.
+/// Parameters of the TLS and SSL 3.0 mechanisms.
 ///
 /// A `hash` of `None` selects the PRF of TLS 1.0 and 1.1, or its equivalent in SSL 3.0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -191,7 +192,7 @@ pub enum Tls {
     },
 }
 
-/// Parameters of the mechanisms of IKE.
+/// Parameters of the IKE mechanisms.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ike {
     /// `CK_IKE2_PRF_PLUS_DERIVE_PARAMS`.
@@ -254,7 +255,7 @@ pub enum AgreementKdf {
 impl AgreementKdf {
     /// Converts a `CKD_*` constant for ECDH. Returns `None` for `CKD_NULL` and for unsupported functions.
     pub fn from_ck(kdf: u64) -> Option<Self> {
-        let sp800 = match kdf {
+        let sp800_hash = match kdf {
             ck::CKD_SHA1_KDF_SP800 => Hash::Sha1,
             ck::CKD_SHA224_KDF_SP800 => Hash::Sha224,
             ck::CKD_SHA256_KDF_SP800 => Hash::Sha256,
@@ -266,7 +267,7 @@ impl AgreementKdf {
             ck::CKD_SHA3_512_KDF_SP800 => Hash::Sha3_512,
             _ => return Hash::from_kdf(kdf).map(Self::X963),
         };
-        Some(Self::Sp800(sp800))
+        Some(Self::Sp800(sp800_hash))
     }
 }
 

@@ -1,4 +1,4 @@
-//! The families of algorithms, by which `crates/crypto` dispatches an operation to its implementation.
+//! The families of algorithms. `crates/crypto` uses them to dispatch an operation to its implementation.
 
 /// A group of algorithms that one module of `crates/crypto` implements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +35,6 @@ pub enum Family {
     Kdf,
     /// Generation of generic secrets.
     Secrets,
-    /// No family. Digests need no key, and the derivation of a public key applies to several families.
+    /// No single family: digests, and the derivation of a public key, which applies to several families.
     None,
 }

@@ -84,7 +84,7 @@ impl Hash {
 
     /// Returns the hash of an HMAC key type such as `CKK_SHA256_HMAC`.
     pub const fn from_hmac_key_type(key_type: u64) -> Option<Self> {
-        // A `const fn` can't use iterators.
+        // This is a `while` loop because a `const fn` can't use iterators.
         let mut index = 0;
         while index < Self::ALL.len() {
             if Self::ALL[index].hmac_key_type() == key_type {

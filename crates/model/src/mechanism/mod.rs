@@ -1,4 +1,4 @@
-//! Mechanisms: their types, parameters, keys and purposes.
+//! PKCS#11 mechanisms: their numbers, their parameters, and the keys and operations that each supports.
 
 use std::fmt;
 
@@ -29,8 +29,7 @@ pub use result_length::ResultLength;
 pub use signing::{Hedge, SignContext};
 pub use table::MECHANISMS;
 
-/// Returns the rows of [`MECHANISMS`], followed by the vendor-defined aliases that CloudHSM has for some of
-/// those mechanisms.
+/// Returns the rows of [`MECHANISMS`], followed by AWS CloudHSM's vendor-defined aliases for some of them.
 pub fn mechanisms_and_aliases() -> impl Iterator<Item = &'static MechanismSpec> {
     MECHANISMS.iter().chain(table::CLOUDHSM_ALIASES)
 }
@@ -63,7 +62,7 @@ pub struct MechanismSpec {
     pub algorithm: Algorithm,
     /// The hash that the mechanism implies, such as SHA-256 for `CKM_ECDSA_SHA256`.
     pub hash: Option<Hash>,
-    /// The type of the mechanism's keys, or `None` if it isn't tied to one, like a digest.
+    /// The type of the mechanism's keys, or `None` if it has no single type, as for a digest.
     pub key_type: Option<KeyType>,
     /// The minimum key size. The unit is bits for RSA and EC, bytes for secret keys, and bytes of the public
     /// key for ML-KEM, ML-DSA and SLH-DSA.
@@ -84,6 +83,7 @@ impl MechanismSpec {
             return !key_type.is_secret();
         }
 
+        // The table has room for only one key type, but these ECDH mechanisms also accept Montgomery keys.
         let is_ecdh = self.algorithm == Algorithm::Ecdh || self.kind == MechanismType::ECDH_AES_KEY_WRAP;
         if is_ecdh && key_type == KeyType::EcMontgomery {
             return true;

@@ -1,11 +1,11 @@
-//! The numbers of mechanisms: those of the standard, of AWS CloudHSM, and of Strongroom.
+//! Mechanism numbers: the standard's, and the vendor-defined ones of AWS CloudHSM and Strongroom.
 //!
 //! AWS's numbers and structures are in `cloudhsm_pkcs11_vendor_defs.h` of
 //! <https://github.com/aws-samples/aws-cloudhsm-pkcs11-examples>.
 
 pub(super) use crate::ck::*;
 
-/// NIST SP 800-108 in counter mode, with CloudHSM's structures.
+/// NIST SP 800-108 in counter mode, with CloudHSM's own parameter structures.
 pub(super) const CKM_CLOUDHSM_SP800_108_COUNTER_KDF: u64 = CKM_VENDOR_DEFINED | 1;
 
 /// AES-GCM with an initialization vector that the HSM generates and prepends to the ciphertext.
@@ -21,8 +21,8 @@ pub(super) const CKM_CLOUDHSM_AES_KEY_WRAP_ZERO_PAD: u64 = CKM_VENDOR_DEFINED | 
 pub(super) const CKM_CLOUDHSM_EDDSA: u64 = CKM_VENDOR_DEFINED | 0x1057;
 /// Generates an ML-DSA key pair.
 pub(super) const CKM_CLOUDHSM_ML_DSA_KEY_PAIR_GEN: u64 = CKM_VENDOR_DEFINED | 0x1c;
-/// Pure ML-DSA. Real clusters list the vendor-defined numbers 0x1d and 0x1e for signatures, and 0x1d is the
-/// standard's number for pure ML-DSA.
+/// Pure ML-DSA. Real CloudHSM clusters list two vendor-defined signature mechanisms, 0x1d and 0x1e. The first
+/// is assumed to be pure ML-DSA, because 0x1d is also the standard's number for it.
 pub(super) const CKM_CLOUDHSM_ML_DSA: u64 = CKM_VENDOR_DEFINED | 0x1d;
 /// ML-DSA over the message representative mu, which the caller computes.
 pub(super) const CKM_CLOUDHSM_EXT_MU_ML_DSA: u64 = CKM_VENDOR_DEFINED | 0x1e;

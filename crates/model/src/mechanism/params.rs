@@ -1,4 +1,4 @@
-//! The parameters of mechanisms, parsed from their C structures.
+//! The parameters of PKCS#11 mechanisms, after they have been parsed from their C structures.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +12,7 @@ pub enum Params {
     None,
     /// An initialization vector.
     ///
-    /// CBC, CTS, OFB and CFB take one block. So does XTS, where the block is the number of the data unit.
+    /// CBC, CTS, OFB and CFB take one block. XTS also takes one block, which holds the data unit's number.
     /// AES-KW takes 8 bytes and AES-KWP takes 4, and both also accept [`Self::None`].
     Iv(Blob),
     /// `CK_MAC_GENERAL_PARAMS`: the length of the MAC in bytes.
@@ -26,8 +26,8 @@ pub enum Params {
     },
     /// `CK_GCM_PARAMS`. GMAC uses these parameters too, without additional data.
     Gcm {
-        /// The IV, of 1 to 1,024 bytes. If it's empty, the node generates 12 bytes and prepends them to the
-        /// ciphertext, and reads them from there to decrypt.
+        /// The IV, of 1 to 1,024 bytes, or empty to let the node generate one. A generated IV has 12 bytes
+        /// and is prepended to the ciphertext, from where decryption reads it.
         iv: Blob,
         /// Additional authenticated data.
         aad: Blob,
@@ -129,7 +129,7 @@ pub enum Params {
     Position(u64),
     /// The key that a derivation concatenates with the base key.
     Key(Handle),
-    /// The parameters of a derivation of NIST SP 800-108.
+    /// The parameters of a NIST SP 800-108 derivation.
     Kbkdf(Kbkdf),
     /// `CK_HKDF_PARAMS`.
     Hkdf(Hkdf),
@@ -144,15 +144,15 @@ pub enum Params {
         /// The peer's public value.
         public: Blob,
     },
-    /// The parameters of a mechanism of TLS or SSL 3.0.
+    /// The parameters of a TLS or SSL 3.0 mechanism.
     Tls(Tls),
-    /// The parameters of a mechanism of IKE.
+    /// The parameters of an IKE mechanism.
     Ike(Ike),
     /// The context string and hedging of an ML-DSA or SLH-DSA signature (`CK_SIGN_ADDITIONAL_CONTEXT`).
     Context(SignContext),
     /// `CK_DSA_PARAMETER_GEN_PARAM`.
     ParameterSeed {
-        /// The hash that generates numbers from the seed.
+        /// The hash with which the domain parameters are generated from the seed.
         hash: Hash,
         /// The length of the seed in bytes.
         len: u8,

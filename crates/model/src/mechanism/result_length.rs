@@ -14,7 +14,8 @@ pub enum ResultLength {
     TwiceSubprime,
     /// An EdDSA signature: a point and a scalar, each one bit longer than the curve's size (RFC 8032).
     PointAndScalar,
-    /// A signature whose length depends on the key's parameter set. The list starts with parameter set 1.
+    /// A signature whose length depends on the key's parameter set. The slice has the length for each set,
+    /// starting with set 1.
     OfSet(&'static [usize]),
     /// A signature whose length doesn't follow from the size of the key.
     Variable,
@@ -25,11 +26,11 @@ pub enum ResultLength {
     MacUpTo(usize),
     /// A MAC as long as the mechanism's hash.
     MacOfHash,
-    /// A MAC whose length the caller chooses, up to that of the mechanism's hash.
+    /// A MAC whose length the caller chooses, up to the length of the mechanism's hash.
     MacUpToHash,
-    /// A MAC as long as the tag in the parameters of GCM.
+    /// A MAC with the tag length from the GCM parameters.
     Gmac,
-    /// A MAC with the length in the parameters of TLS.
+    /// A MAC with the length from the TLS parameters.
     TlsFinished,
 
     /// A signature or ciphertext as long as the RSA modulus.
@@ -40,11 +41,11 @@ pub enum ResultLength {
     },
     /// A ciphertext as long as the RSA modulus. The hash in the parameters determines the padding.
     RsaOaep,
-    /// A ciphertext as long as the data, which must fill blocks of this size.
+    /// A ciphertext as long as the data, whose length must be a multiple of this block size.
     Blocks(usize),
     /// A ciphertext with PKCS#7 padding to blocks of this size.
     Padded(usize),
-    /// A ciphertext as long as the data.
+    /// A ciphertext as long as the data, which can have any length.
     Bytes,
     /// A ciphertext as long as the data. The size of AES-CTR's counter limits the length.
     Ctr,
@@ -57,9 +58,9 @@ pub enum ResultLength {
     },
     /// A ciphertext followed by a tag, whose length is in the GCM parameters.
     Gcm,
-    /// A ciphertext followed by a MAC. The CCM parameters state the lengths of both.
+    /// A ciphertext followed by a MAC. The CCM parameters state both lengths.
     Ccm,
-    /// A ciphertext followed by a tag. A multi-part operation returns all output with its last part.
+    /// A ciphertext followed by a fixed-length tag. A multi-part operation returns all output at its end.
     Sealed {
         /// The length of the tag.
         tag: usize,

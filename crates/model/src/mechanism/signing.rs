@@ -1,4 +1,4 @@
-//! Parameters of signatures with a context (FIPS 204, FIPS 205; PKCS#11 3.2 section 6.67.1).
+//! The parameters of ML-DSA and SLH-DSA signatures (FIPS 204, FIPS 205; PKCS#11 3.2 section 6.67.1).
 
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +25,7 @@ pub struct SignContext {
     pub hedge: Hedge,
     /// The context string, of at most 255 bytes.
     pub context: Blob,
-    /// The hash that produced the input, for mechanisms that sign a digest of any hash. It's `None` for the
-    /// other mechanisms.
+    /// The hash that produced the input, for mechanisms such as `CKM_HASH_ML_DSA` that sign the caller's
+    /// digest. It's `None` for the other mechanisms.
     pub hash: Option<Hash>,
 }

@@ -6,7 +6,7 @@
 use super::{Algorithm, Hash, MechanismSpec, MechanismType, Purposes, numbers};
 use crate::{KeyType, ck};
 
-// Abbreviations for the column of flags.
+// Abbreviations for the flags column. Most include the reverse operation.
 const ENCRYPT: u64 = ck::CKF_ENCRYPT | ck::CKF_DECRYPT;
 const SIGN: u64 = ck::CKF_SIGN | ck::CKF_VERIFY;
 const RECOVER: u64 = ck::CKF_SIGN_RECOVER | ck::CKF_VERIFY_RECOVER;
@@ -24,8 +24,8 @@ const EC: u64 =
 /// coordinate (RFC 8032, RFC 7748).
 const EC_COMPACT: u64 = ck::CKF_EC_F_P | ck::CKF_EC_OID | ck::CKF_EC_CURVENAME | ck::CKF_EC_COMPRESS;
 
-/// Defines a table of [`MechanismSpec`]s, a [`MechanismType`] constant for each row, and a function `$find`
-/// that looks a row up.
+/// Defines a table of [`MechanismSpec`]s, a [`MechanismType`] constant for each row, and a lookup function
+/// named `$find`.
 macro_rules! mechanisms {
     (
         $(#[$doc:meta])* $visibility:vis $table:ident, $find:ident;
@@ -51,6 +51,7 @@ macro_rules! mechanisms {
             // The compiler turns this chain of comparisons into a jump table or a binary search.
             let mut index = 0;
             $(if kind == MechanismType::$name { return Some(&$table[index]); } index += 1;)*
+            // The last increment is never read. This avoids a warning about it.
             let _ = index;
             None
         }
@@ -69,7 +70,7 @@ impl MechanismType {
     }
 }
 
-// Abbreviations for the columns of key types and hashes.
+// Abbreviations for the key type and hash columns.
 const RSA: Option<KeyType> = Some(KeyType::Rsa);
 const WEIERSTRASS: Option<KeyType> = Some(KeyType::Ec);
 const EDWARDS: Option<KeyType> = Some(KeyType::EcEdwards);
@@ -124,7 +125,7 @@ mechanisms! {
 }
 
 mechanisms! {
-    /// The mechanism table, in the order of `C_GetMechanismList`.
+    /// The mechanism table, in the order in which `C_GetMechanismList` returns it.
     pub MECHANISMS, find_mechanism;
     RSA_PKCS_KEY_PAIR_GEN = CKM_RSA_PKCS_KEY_PAIR_GEN: RsaKeyPairGen, None, RSA, 1024..=8192, PAIR;
     RSA_X9_31_KEY_PAIR_GEN = CKM_RSA_X9_31_KEY_PAIR_GEN: RsaKeyPairGen, None, RSA, 1024..=8192, PAIR;

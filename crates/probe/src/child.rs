@@ -1,4 +1,7 @@
 //! The child process, which loads the module, finds the token, logs in at most once, and performs one task.
+//!
+//! Its parent is the [`Supervisor`](crate::Supervisor), which sends the task and receives [`Report`]s. The
+//! supervisor never loads the module itself, so it survives if the module crashes or hangs.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
@@ -8,9 +11,8 @@ use std::time::Duration;
 use std::{process, thread};
 
 use cryptoki_sys::{
-    CK_FLAGS, CK_TOKEN_INFO, CKF_LOGIN_REQUIRED, CKF_PROTECTED_AUTHENTICATION_PATH, CKF_SERIAL_SESSION,
-    CKF_TOKEN_INITIALIZED, CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_FINAL_TRY, CKF_USER_PIN_LOCKED,
-    CKF_WRITE_PROTECTED,
+    CK_FLAGS, CK_TOKEN_INFO, CKF_LOGIN_REQUIRED, CKF_PROTECTED_AUTHENTICATION_PATH, CKF_TOKEN_INITIALIZED,
+    CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_FINAL_TRY, CKF_USER_PIN_LOCKED, CKF_WRITE_PROTECTED,
 };
 use strongroom_model::{Blob, ReturnCode};
 use strongroom_os::process::ParentChannel;
@@ -41,7 +43,8 @@ pub fn serve() -> io::Result<()> {
     let (request, pin) = read_request(&parent)?;
 
     watch_supervisor(Arc::clone(&parent), request.options.timeout);
-    watch_calls(Channel(Arc::clone(&parent)), request.options.call_timeout, pin.is_empty());
+    let may_use_pin_pad = pin.is_empty();
+    watch_calls(Channel(Arc::clone(&parent)), request.options.call_timeout, may_use_pin_pad);
 
     let channel = Channel(parent);
     match load_module(&channel, &request.options) {
@@ -59,7 +62,8 @@ impl Channel {
     pub(crate) fn send(&self, report: &Report) {
         let line = serde_json::to_string(report).expect("reports have only texts and numbers") + "\n";
 
-        // If the write fails, the supervisor is gone, and `MUST_STOP` will stop the child.
+        // A failed write is ignored. It means that the supervisor is gone, so `MUST_STOP` will stop the
+        // child.
         let _ = (&*self.0).write_all(line.as_bytes());
     }
 
@@ -67,7 +71,7 @@ impl Channel {
         self.send(&Report::Answer([subject.to_string(), question.to_string(), answer.to_string()]));
     }
 
-    /// Reports what the child does next, so that the supervisor can say where a crash happened.
+    /// Reports what the child does next, so that the supervisor can name the step at which a crash happened.
     pub(crate) fn send_step(&self, name: &str) {
         self.send(&Report::Step(name.to_owned()));
     }
@@ -89,14 +93,16 @@ fn read_request(mut input: &ParentChannel) -> io::Result<(Request, Blob)> {
     Ok((request, pin))
 }
 
-/// Starts a thread that sets [`MUST_STOP`] when the supervisor closes the channel.
+/// Starts a thread that sets [`MUST_STOP`] when the supervisor closes the channel, and aborts the process if
+/// it's still running after twice the `timeout`.
 fn watch_supervisor(parent: Arc<ParentChannel>, timeout: Duration) {
     thread::spawn(move || {
-        // The copy returns at the end of the input or on an error. Both mean that the supervisor is gone.
+        // This blocks until the end of the input or an error. Both mean that the channel is closed.
         let _ = io::copy(&mut &*parent, &mut io::sink());
         MUST_STOP.store(true, Ordering::Relaxed);
 
-        // If the module hangs during the cleanup, there may be no supervisor left to kill this process.
+        // The main thread now cleans up and exits. If the module hangs meanwhile, there may be no supervisor
+        // left to kill this process, so it aborts itself.
         thread::sleep(timeout * 2);
         process::abort();
     });
@@ -124,6 +130,8 @@ fn run_task(channel: &Channel, module: &Module, request: Request, pin: Blob) -> 
 
     channel.send_step("the search for the token");
     let (token, info) = find_token(module, options.token.as_deref())?;
+
+    // A read-only probe logs in only if the user has supplied a PIN.
     let may_log_in = !options.read_only || !pin.is_empty();
     if may_log_in && info.flags & FAILED_LOGIN_FLAGS != 0 {
         return Err(ProbeError::FailedLogins);
@@ -143,8 +151,8 @@ fn run_task(channel: &Channel, module: &Module, request: Request, pin: Blob) -> 
     // This session stays open until the task ends, because closing a token's last session logs the user out.
     channel.send_step("C_Login");
     let login_session = open_login_session(token, options.read_only)?;
-    let can_log_in = may_log_in && (description.has_pin_pad || !pin.is_empty());
-    let owns_login = can_log_in && log_in(&login_session, &pin)?;
+    let has_credentials = description.has_pin_pad || !pin.is_empty();
+    let owns_login = may_log_in && has_credentials && log_in(&login_session, &pin)? == Login::New;
     drop(pin);
     channel.send(&Report::LoggedIn);
 
@@ -160,14 +168,16 @@ fn run_task(channel: &Channel, module: &Module, request: Request, pin: Blob) -> 
     }
 }
 
-/// Asks all groups of questions from `first_group` on, or only reads if the token has other objects.
+/// Asks all groups of questions from `first_group` on. If the token already has objects, this falls back to
+/// the read-only probe, unless the user has passed `--allow-non-empty`.
 fn ask_questions(
     channel: &Channel,
     prober: &mut Prober<'_>,
     first_group: usize,
     skipped: BTreeSet<Vec<String>>,
 ) -> Result<(), ProbeError> {
-    // Creating a key could destroy an existing one, because a smart card may keep both in the same place.
+    // A smart card may store a new key in the place of an existing one, so by default the probe creates keys
+    // only on an empty token.
     if !prober.options.allow_non_empty && !prober.is_token_empty() {
         let is_continuation = prober.answers.count() > 0;
         if is_continuation {
@@ -181,7 +191,7 @@ fn ask_questions(
     prober.start(skipped)?;
     for (number, group) in Group::all(prober.options.quick).into_iter().enumerate().skip(first_group) {
         // The new group is reported before the previous group's keys are deleted. If the deletion fails, the
-        // next child then resumes here, instead of creating those keys again.
+        // next child then resumes at the new group, instead of creating those keys again.
         channel.send(&Report::Group(number));
         prober.end_group()?;
         group.ask(prober);
@@ -230,33 +240,41 @@ fn is_other_device(answers: &Answers, info: &CK_TOKEN_INFO) -> bool {
 }
 
 fn describe_token(info: &CK_TOKEN_INFO) -> TokenDescription {
-    let has_one_session = [info.ulMaxSessionCount, info.ulMaxRwSessionCount].contains(&1);
+    let allows_only_one_session = [info.ulMaxSessionCount, info.ulMaxRwSessionCount].contains(&1);
     let pin_lengths = widen_value(info.ulMinPinLen)..=widen_value(info.ulMaxPinLen);
-    let states_pin_lengths = !pin_lengths.is_empty() && *pin_lengths.end() > 0;
+    let is_pin_range_valid = !pin_lengths.is_empty() && *pin_lengths.end() > 0;
 
     TokenDescription {
         label: unpad(&info.label),
         model: format!("{} {}", unpad(&info.manufacturerID), unpad(&info.model)),
         needs_login: info.flags & CKF_LOGIN_REQUIRED != 0,
         has_pin_pad: info.flags & CKF_PROTECTED_AUTHENTICATION_PATH != 0,
-        is_read_only: info.flags & CKF_WRITE_PROTECTED != 0 || has_one_session,
-        pin_lengths: states_pin_lengths.then_some(pin_lengths),
+        is_read_only: info.flags & CKF_WRITE_PROTECTED != 0 || allows_only_one_session,
+        pin_lengths: if is_pin_range_valid { Some(pin_lengths) } else { None },
     }
 }
 
 fn open_login_session(token: Token<'_>, read_only: bool) -> Result<Session<'_>, ProbeError> {
-    let session = if read_only { token.open_with(CKF_SERIAL_SESSION, false) } else { token.open() };
+    let session = if read_only { token.open_read_only() } else { token.open() };
 
-    // Some devices support only read-write sessions.
+    // Some devices support only read-write sessions, so such a session is the fallback.
     session.or_else(|_| token.open()).map_err(ProbeError::in_call("C_OpenSession"))
 }
 
-/// Logs the user in. Returns `false` if the user was already logged in.
-fn log_in(session: &Session<'_>, pin: &[u8]) -> Result<bool, ProbeError> {
+/// How the user came to be logged in.
+#[derive(PartialEq, Eq)]
+enum Login {
+    /// This child's `C_Login` logged the user in.
+    New,
+    /// Another application had already logged the user in.
+    Shared,
+}
+
+fn log_in(session: &Session<'_>, pin: &[u8]) -> Result<Login, ProbeError> {
     match session.login(pin) {
-        Ok(()) => Ok(true),
-        // Some devices share a login among applications, so that one entry on the PIN pad serves them all.
-        Err(ReturnCode::USER_ALREADY_LOGGED_IN) => Ok(false),
+        Ok(()) => Ok(Login::New),
+        // Some devices share a login among applications, so that the PIN is entered only once on the PIN pad.
+        Err(ReturnCode::USER_ALREADY_LOGGED_IN) => Ok(Login::Shared),
         Err(code) => Err(ProbeError::Login(code)),
     }
 }

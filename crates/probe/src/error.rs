@@ -1,10 +1,10 @@
-//! The errors that stop a probe.
+//! The errors that stop `strongroom probe`, which tests how a PKCS#11 module behaves.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::ReturnCode;
 
-/// The reason why a probe can't start or continue. It's serializable so that a child can send it to the
-/// supervisor.
+/// The reason why a probe can't start or continue. It's serializable so that the child process, which loads
+/// the module, can send it to the [`Supervisor`](crate::Supervisor).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum ProbeError {
@@ -74,18 +74,21 @@ pub enum ProbeError {
     Crash(String),
     #[error("the module didn't return within the --timeout of {0} s")]
     Timeout(u64),
+    /// An error, and the step or question during which it occurred.
     #[error("{0} in {1}")]
     During(Box<Self>, String),
+    /// An error, and the last line of the module's output.
     #[error("{0}. The module printed: {1:?}")]
     WithOutput(Box<Self>, String),
     #[error("the probe was interrupted")]
     Interrupted,
+    /// A complete message about a failure of the operating system.
     #[error("{0}")]
     System(String),
 }
 
 impl ProbeError {
-    /// Returns a function for `map_err` that converts the return code of the PKCS#11 function `function`.
+    /// Returns a function for `map_err` that turns a return code of `function` into a [`Self::Call`].
     pub(crate) fn in_call(function: &str) -> impl Fn(ReturnCode) -> Self {
         move |code| Self::Call(function.to_owned(), code)
     }

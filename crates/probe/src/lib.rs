@@ -1,11 +1,14 @@
 //! Probes how any PKCS#11 module behaves, for `strongroom probe`.
 //!
+//! The probe asks *questions*, such as whether a template may contain some attribute, by making real calls.
+//! It saves the answers in a twin file, from which [`strongroom_twin`] can imitate the device.
+//!
 //! A foreign module may crash, hang or print, so only child processes load it. [`Supervisor`] starts the
 //! children and collects their answers, and each child runs [`serve`].
 //!
 //! - `questions/` is the catalog of questions.
 //! - `prober.rs` and `own_objects.rs` enforce the rules that protect the user's device and its keys.
-//! - `survey.rs` is the read-only probe.
+//! - `survey.rs` is the read-only probe, which creates no objects.
 
 #![deny(unsafe_code)]
 

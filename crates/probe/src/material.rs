@@ -1,5 +1,7 @@
 //! Supplies the values for the probe's templates: key sizes, keys to import, and sample attributes.
 //!
+//! A key's size or curve is represented by the [`Question`] that asks whether the device supports it.
+//!
 //! The keys to import are generated anew in each process, and never protect real data.
 
 use std::collections::BTreeMap;
@@ -7,8 +9,8 @@ use std::collections::BTreeMap;
 use strongroom_crypto::x509::{CertificateTemplate, Issuer, Usage};
 use strongroom_crypto::{KeyPair, generate_pair, generate_parameters, generate_secret, random};
 use strongroom_model::{
-    AttributeType as A, Attributes, Blob, KeyType, MECHANISMS, Mechanism, MechanismType, ObjectClass, Value,
-    ck, hex, unhex, without_leading_zeros,
+    AttributeType as A, Attributes, Blob, Hash, KeyType, MECHANISMS, Mechanism, MechanismType, ObjectClass,
+    Value, ck, hex, unhex, without_leading_zeros,
 };
 use strongroom_twin::{Curve, Keyword, Kind, Measure, Origin, Question, point};
 
@@ -32,6 +34,7 @@ const MODP_2048: &str = "\
 const PUBLIC_EXPONENT: &[u8] = &[1, 0, 1];
 /// The length in bytes of a secret key or a data object, unless a question specifies another.
 const DEFAULT_SECRET_LEN: u64 = 32;
+const DES3_KEY_LEN: usize = 24;
 
 // The DER tags that the sample values need.
 const INTEGER: u8 = 0x02;
@@ -42,8 +45,8 @@ const SET: u8 = 0x31;
 
 /// The source of template values for one run. It caches the keys and groups that are slow to generate.
 pub(crate) struct Material {
-    /// The run's name, which appears in the subject of each certificate. Some devices merge certificates with
-    /// equal subjects, so the subject must be unique to the run.
+    /// The run's label prefix, which is also the common name in each certificate's subject. Some devices
+    /// merge certificates with equal subjects, so the subject must be unique to the run.
     name: String,
     /// The key pairs to import, by type and size. An entry is `None` if Strongroom can't generate such a key.
     pairs: BTreeMap<(KeyType, Question), Option<KeyPair>>,
@@ -51,8 +54,8 @@ pub(crate) struct Material {
     dsa_groups: BTreeMap<u64, Option<Attributes>>,
 }
 
-/// Returns the sizes or curves to ask about. The first two are the most widely supported, and the faster of
-/// those comes first.
+/// Returns the sizes or curves to ask about. The two most widely supported come first, with the faster one in
+/// front, because the search for a working template tries only those two.
 pub(crate) fn sizes(origin: Origin, kind: Kind) -> Vec<Question> {
     if matches!(origin, Origin::Unwrap | Origin::Derive) {
         return Vec::new();
@@ -156,7 +159,8 @@ impl Material {
             A::WRAP_TEMPLATE | A::UNWRAP_TEMPLATE => {
                 Value::Template(Attributes::new().with(A::SENSITIVE, true))
             }
-            _ => vec![b'x'; 20].into(),
+            // The remaining attributes accept arbitrary bytes. Some hold a SHA-1 hash, hence the length.
+            _ => vec![b'x'; Hash::Sha1.len()].into(),
         }
     }
 
@@ -178,14 +182,14 @@ impl Material {
 
     /// Returns the attributes with which to import the public or the private half of a key pair.
     fn imported_half(&mut self, kind: Kind, size: Question) -> Option<Attributes> {
-        let pair = self.pair(kind.key_type?, size)?;
+        let pair = self.cached_pair(kind.key_type?, size)?;
         let mut half = if kind.has_secret() { pair.private.clone() } else { pair.public.clone() };
 
-        // The device computes the sizes of an imported key itself.
+        // The device computes the size of an imported key itself, so the template omits it.
         half.remove(A::MODULUS_BITS);
         half.remove(A::VALUE_BITS);
 
-        // The question determines whether the curve is identified by its OID or by its name.
+        // Some curves can be identified by OID or by name, so use the form that the question asks about.
         if let Question::Curve(curve) = size {
             half.set(A::EC_PARAMS, curve.der());
         }
@@ -217,7 +221,7 @@ impl Material {
     }
 
     /// Returns the cached key pair of a type and size, and generates it on first use.
-    fn pair(&mut self, key_type: KeyType, size: Question) -> Option<&KeyPair> {
+    fn cached_pair(&mut self, key_type: KeyType, size: Question) -> Option<&KeyPair> {
         let generator = Kind::key(key_type).generator()?;
         let template = self.key_parameters(key_type, size)?;
 
@@ -234,15 +238,15 @@ impl Material {
             .with(A::SUBJECT, self.sample(A::SUBJECT, kind));
 
         let subject = &format!("CN={}", self.name);
-        let key = &self.pair(KeyType::Rsa, Question::Size(2048))?.key;
-        let order = CertificateTemplate {
+        let key = &self.cached_pair(KeyType::Rsa, Question::Size(2048))?.key;
+        let template = CertificateTemplate {
             subject,
             public_key_info: &key.public_key_info().ok()?,
             usage: Usage::Client,
             not_before: 0,
             not_after: 1,
         };
-        let certificate = Issuer { key, certificate: None }.issue(&order).ok()?;
+        let certificate = Issuer { key, certificate: None }.issue(&template).ok()?;
 
         Some(attributes.with(A::VALUE, certificate.der().to_vec()))
     }
@@ -256,17 +260,17 @@ fn number_questions(measure: Measure, numbers: &[u64]) -> Vec<Question> {
     numbers.iter().map(|number| Question::Number(measure, *number)).collect()
 }
 
-/// Returns the value of a secret key or data object to import, or the length of a key that the device
-/// creates.
+/// Returns `CKA_VALUE` for an imported secret key or data object, or `CKA_VALUE_LEN` for a key that the
+/// device generates or derives.
 fn secret_content(origin: Origin, kind: Kind, size: Option<Question>) -> Option<Attributes> {
     let length = if let Some(Question::Size(length)) = size { length } else { DEFAULT_SECRET_LEN };
-    // A triple DES key has a fixed length and parity bits.
+    // A triple DES key has a fixed length and parity bits, so it takes neither a length nor random bytes.
     let is_des = kind.key_type == Some(KeyType::Des3);
 
     let empty = Attributes::new();
     let content = match origin {
         Origin::Create if is_des => {
-            let key = generate_secret(&Mechanism::plain(kind.generator()?), 24).ok()?;
+            let key = generate_secret(&Mechanism::plain(kind.generator()?), DES3_KEY_LEN).ok()?;
             empty.with(A::VALUE, key)
         }
         Origin::Create => empty.with(A::VALUE, random::blob(length as usize)),
@@ -297,6 +301,7 @@ fn second_mechanism(key_type: KeyType) -> Option<MechanismType> {
 
 /// Encodes an X.509 name that consists of a common name.
 fn distinguished_name(common_name: &str) -> Vec<u8> {
+    /// The DER encoding of the OID 2.5.4.3.
     const COMMON_NAME_OID: &[u8] = b"\x06\x03\x55\x04\x03";
 
     let attribute = [COMMON_NAME_OID, &der(UTF8_STRING, common_name.as_bytes())].concat();

@@ -1,4 +1,7 @@
-//! Finds the smallest templates that a device accepts, and creates the objects that questions need.
+//! Finds the smallest templates that a device accepts, and creates the objects that the probe's questions
+//! need.
+//!
+//! A [`Recipe`] holds such templates. Questions vary a recipe, and try to create an object from it.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +14,8 @@ use crate::ffi::{CkResult, Creation};
 use crate::material::{merged, sizes, with_point_as};
 use crate::prober::Prober;
 
-/// The codes that don't depend on the template, so that trying further templates is pointless.
-const FINAL_CODES: [ReturnCode; 5] = [
+/// The error codes that don't depend on the template, so that trying further templates is pointless.
+const TEMPLATE_INDEPENDENT_CODES: [ReturnCode; 5] = [
     ReturnCode::MECHANISM_INVALID,
     ReturnCode::MECHANISM_PARAM_INVALID,
     ReturnCode::FUNCTION_NOT_SUPPORTED,
@@ -20,13 +23,13 @@ const FINAL_CODES: [ReturnCode; 5] = [
     ReturnCode::DATA_LEN_RANGE,
 ];
 
-/// The results that take many calls to find. An entry is `None` if the device can't provide it.
+/// The results that are expensive to find. An entry is `None` if the device can't provide the result.
 #[derive(Default)]
 pub(crate) struct Cache {
-    /// The smallest accepted templates for the kinds that one call creates.
+    /// The smallest accepted templates, by the origin and the kinds that one call creates.
     templates: BTreeMap<(Origin, Vec<Kind>), Option<Vec<Attributes>>>,
     creations: BTreeMap<(Origin, Kind), Option<Creation>>,
-    keys: BTreeMap<KeySpec, Option<[u64; 2]>>,
+    keys: BTreeMap<KeySpec, Option<KeyHandles>>,
     /// Whether the device accepts `CK_GCM_PARAMS` only without `ulIvBits`. It's `None` until that is known.
     pub(crate) omits_iv_bits: Option<bool>,
 }
@@ -35,10 +38,17 @@ pub(crate) struct Cache {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct KeySpec {
     pub(crate) key_type: KeyType,
-    /// The size or curve, or `None` for the first that the device accepts.
+    /// The size or curve, or `None` for the first one that the device accepts.
     pub(crate) size: Option<Question>,
-    /// Additional attributes of the public and the private key. A secret key gets both sets.
+    /// Additional attributes of the public and the private key. A secret key receives both sets.
     pub(crate) attributes: [Attributes; 2],
+}
+
+/// The handles of a key pair. For a secret key, both are the same.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyHandles {
+    pub(crate) public: u64,
+    pub(crate) private: u64,
 }
 
 /// The templates with which one call creates an object of a kind.
@@ -91,8 +101,7 @@ impl Recipe {
     }
 
     fn templates_to_change(&mut self, attribute: A) -> &mut [Attributes] {
-        // Many devices store both halves of a key pair in one place, so `CKA_TOKEN` changes in both
-        // templates.
+        // Many devices store the halves of a key pair together, so `CKA_TOKEN` changes in both templates.
         if attribute == A::TOKEN {
             return &mut self.templates;
         }
@@ -103,7 +112,7 @@ impl Recipe {
 
 impl Prober<'_> {
     /// Returns the simplest recipe for a kind, or `None` if the device can't create such objects. The search
-    /// for the recipe also answers the question `plain`.
+    /// for the recipe also answers the question `plain`, which asks whether the simplest call works.
     pub(crate) fn recipe(&mut self, origin: Origin, kind: Kind) -> Option<Recipe> {
         let kinds = origin.kinds(kind);
         let position = kinds.iter().position(|half| *half == kind)?;
@@ -147,20 +156,20 @@ impl Prober<'_> {
         self.create_object(recipe).as_ref().map(Answer::from_result)
     }
 
-    /// Creates the objects of a recipe, and keeps them until the end of the group.
+    /// Creates the objects of a recipe, and keeps them until the current group of questions ends.
     pub(crate) fn create_and_keep(&mut self, recipe: &Recipe) -> Option<Vec<u64>> {
         let handles = self.create_all(recipe)?.ok()?;
         self.keep(&handles);
         Some(handles)
     }
 
-    /// Returns the handles of the public and the private key, or twice the handle of a secret key. The keys
-    /// are created on first use, and stay until the end of the group.
-    pub(crate) fn key(&mut self, spec: &KeySpec) -> Option<[u64; 2]> {
+    /// Returns the key or key pair that `spec` describes. It's created on first use, and kept until the
+    /// current group of questions ends.
+    pub(crate) fn get_or_create_key(&mut self, spec: &KeySpec) -> Option<KeyHandles> {
         if let Some(&cached) = self.cache.keys.get(spec) {
             // The halves of a pair disappear together, so checking the private key is enough.
-            if let Some([_, private]) = cached {
-                self.check_key(private);
+            if let Some(handles) = cached {
+                self.check_key(handles.private);
             }
             return cached;
         }
@@ -171,7 +180,8 @@ impl Prober<'_> {
         handles
     }
 
-    /// Returns the call that creates objects of a kind, without its templates.
+    /// Returns the call that creates objects of a kind, without its templates. For unwrapping and deriving,
+    /// this may create the key that the call needs.
     pub(crate) fn creation(&mut self, origin: Origin, kind: Kind) -> Option<Creation> {
         if let Some(cached) = self.cache.creations.get(&(origin, kind)) {
             return cached.clone();
@@ -205,9 +215,10 @@ impl Prober<'_> {
             for templates in self.candidate_templates(origin, kind, &extra) {
                 let Err(code) = self.create(creation, &templates) else { return Ok(templates) };
 
+                // The first rejection never ends the search, but its code is the one to report.
                 match first_code {
                     None => first_code = Some(code),
-                    Some(first_code) if FINAL_CODES.contains(&code) => return Err(first_code),
+                    Some(first_code) if TEMPLATE_INDEPENDENT_CODES.contains(&code) => return Err(first_code),
                     Some(_) => {}
                 }
             }
@@ -243,7 +254,7 @@ impl Prober<'_> {
         let sizes = sizes(origin, kind);
         let mut candidates = Vec::new();
 
-        // A kind without sizes still needs one round.
+        // A kind without sizes still needs one round, in which `size` is `None`.
         for index in 0..sizes.len().clamp(1, 2) {
             let size = sizes.get(index).copied();
             let halves = origin.kinds(kind).into_iter();
@@ -255,7 +266,7 @@ impl Prober<'_> {
             }
         }
 
-        // Both forms give the same templates if there is no point.
+        // A template without `CKA_EC_POINT` is the same in both forms, and needs only one attempt.
         candidates.dedup();
         candidates
     }
@@ -311,8 +322,8 @@ impl Prober<'_> {
         Some(self.create(&creation, &recipe.templates))
     }
 
-    /// Generates or imports the keys for [`Self::key`].
-    fn create_key(&mut self, origin: Origin, spec: &KeySpec) -> Option<[u64; 2]> {
+    /// Generates or imports the keys for [`Self::get_or_create_key`].
+    fn create_key(&mut self, origin: Origin, spec: &KeySpec) -> Option<KeyHandles> {
         let kind = Kind::key(spec.key_type);
         let [public, private] = &spec.attributes;
 
@@ -336,6 +347,6 @@ impl Prober<'_> {
             handles.extend(self.create_and_keep(&recipe)?);
         }
 
-        Some([*handles.first()?, *handles.last()?])
+        Some(KeyHandles { public: *handles.first()?, private: *handles.last()? })
     }
 }

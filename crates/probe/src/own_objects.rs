@@ -1,14 +1,18 @@
 //! Verifies that a handle still refers to an object that the probe created.
 //!
-//! An object can disappear without the probe's knowledge, such as with the other half of its key pair or in a
-//! failover. The device can then reuse the handle for another application's new key, which the probe must
-//! never use or delete.
+//! An object can disappear without the probe's knowledge, for example in a failover, or together with the
+//! other half of its key pair. The device can then reuse the handle for another application's new key, which
+//! the probe must never use or delete.
+//!
+//! The probe recognizes its objects by a prefix in their label or ID, which is unique to the run. If the
+//! device has discarded both, the probe compares a fingerprint of other attributes.
 
+use cryptoki_sys::CK_FALSE;
 use strongroom_model::{AttributeType as A, ReturnCode};
 
 use crate::ffi::{CkResult, Session};
 
-/// The attributes that identify an object on which the device didn't keep the probe's label.
+/// The attributes that identify an object if the device has discarded the probe's label.
 const FINGERPRINT_ATTRIBUTES: [A; 4] = [A::LABEL, A::ID, A::CLASS, A::TOKEN];
 
 /// The results of reading [`FINGERPRINT_ATTRIBUTES`] from an object.
@@ -18,10 +22,11 @@ type Fingerprint = [CkResult<Vec<u8>>; FINGERPRINT_ATTRIBUTES.len()];
 pub(crate) struct OwnObject {
     pub(crate) handle: u64,
     /// The number at the end of the object's label.
-    pub(crate) label: usize,
+    pub(crate) label_number: usize,
     /// Whether the object outlasts its session.
     pub(crate) is_stored: bool,
-    /// Whether the object stays until the end of the group, instead of the end of the question.
+    /// Whether the object is kept for a whole group of questions, instead of being deleted after one
+    /// question.
     pub(crate) is_kept: bool,
     /// The object's fingerprint right after its creation. It's needed only if neither the label nor the ID
     /// has the run's prefix.
@@ -34,10 +39,10 @@ impl OwnObject {
         session: &Session<'_>,
         prefix: &str,
         handle: u64,
-        label: usize,
+        label_number: usize,
         is_stored: bool,
     ) -> Self {
-        let mut object = Self { handle, label, is_stored, is_kept: false, fingerprint: None };
+        let mut object = Self { handle, label_number, is_stored, is_kept: false, fingerprint: None };
         if !has_prefix(session, prefix, handle) {
             object.fingerprint = Some(read_fingerprint(session, handle));
         }
@@ -55,16 +60,17 @@ impl OwnObject {
             return true;
         }
 
-        // A question may have changed the label. Any session object must be the probe's, because the session
-        // objects of other applications aren't visible.
-        !self.is_stored && session.get_short(self.handle, A::TOKEN) == Ok(vec![0])
+        // A question may have changed the label. But if the handle refers to a session object, that object is
+        // the probe's, because the session objects of other applications aren't visible.
+        !self.is_stored && session.get_short(self.handle, A::TOKEN) == Ok(vec![CK_FALSE])
     }
 
     /// Returns whether this object is unlabeled, and the object behind `handle` has the same fingerprint.
     pub(crate) fn matches_fingerprint(&self, session: &Session<'_>, handle: u64) -> bool {
         let Some(fingerprint) = &self.fingerprint else { return false };
 
-        // The fingerprint of an object that was already gone would match every invalid handle.
+        // If the object was already gone when it was fingerprinted, every invalid handle would match. Such a
+        // fingerprint therefore matches nothing.
         *fingerprint == read_fingerprint(session, handle)
             && !fingerprint.contains(&Err(ReturnCode::OBJECT_HANDLE_INVALID))
     }

@@ -1,7 +1,10 @@
-//! Asks individual questions, and protects the device while doing so.
+//! Asks a device individual questions, and protects the device while doing so.
 //!
-//! Every object is created by [`Prober::create`], which labels it and schedules its deletion for the end of
-//! its question. No object is deleted before the probe has verified that it created the object.
+//! A question is one experiment, such as whether a template may contain some attribute. Questions that share
+//! keys form a group. The prober runs in a child process, which the supervisor replaces if it fails.
+//!
+//! [`Prober::create`] creates every object. It labels the object, and schedules its deletion for the end of
+//! the question. No object is deleted before the probe has verified that it created the object.
 
 mod creation;
 mod deletion;
@@ -9,7 +12,6 @@ mod deletion;
 use std::collections::BTreeSet;
 use std::{mem, process};
 
-use cryptoki_sys::CKF_SERIAL_SESSION;
 use strongroom_model::{AttributeType as A, Attributes, KeyType, ObjectClass, ReturnCode};
 use strongroom_twin::{Answer, Answers, Kind, Origin, Question, Storage, Subject};
 
@@ -44,8 +46,7 @@ const AMBIGUOUS_CODES: [ReturnCode; 11] = [
     ReturnCode::CRYPTOKI_NOT_INITIALIZED,
 ];
 
-/// The codes which indicate that the user can't create any object, so that allowing token objects wouldn't
-/// help.
+/// The codes that mean that the user can't create any object, so that allowing token objects wouldn't help.
 const CREATION_FORBIDDEN_CODES: [ReturnCode; 4] = [
     ReturnCode::FUNCTION_NOT_SUPPORTED,
     ReturnCode::TOKEN_WRITE_PROTECTED,
@@ -63,15 +64,16 @@ pub(crate) struct Prober<'m> {
     /// The session in which the current group's objects are created.
     session: Session<'m>,
     channel: &'m Channel,
-    /// The questions and subjects that made earlier children fail.
+    /// The questions that made earlier children fail, as `[subject, question]`, or as `[subject]` for all
+    /// questions about a subject.
     skipped: BTreeSet<Vec<String>>,
-    /// The questions in progress, with the innermost last. One question can ask another whose result it
-    /// needs.
+    /// The questions in progress, as `[subject, question]`, with the innermost last. One question can ask
+    /// another whose result it needs.
     question_stack: Vec<[String; 2]>,
     /// The objects that the probe has created and not yet deleted, in the order of their creation.
     own_objects: Vec<OwnObject>,
-    /// Objects on the token may have any label whose number is below this value.
-    used_labels: usize,
+    /// How many label numbers, counted from 0, may be in use on the token. The cleanup searches for each.
+    used_label_count: usize,
     /// The objects that were on the token before the probe. They must never be used or deleted.
     foreign_objects: BTreeSet<u64>,
     /// A call that is known to work. Repeating it distinguishes a rejection from a failing device.
@@ -111,7 +113,7 @@ impl<'m> Prober<'m> {
             question_stack: Vec::new(),
             own_objects: Vec::new(),
             // An earlier child may have left objects with any of the labels.
-            used_labels: LABEL_COUNT,
+            used_label_count: LABEL_COUNT,
             foreign_objects: BTreeSet::new(),
             health_check: None,
             stores_all_objects: false,
@@ -137,30 +139,29 @@ impl<'m> Prober<'m> {
             .all(|handle| self.read_class(*handle).is_some_and(ObjectClass::is_built_in))
     }
 
-    /// Prepares for the questions: creates a first object, and checks that the probe can remove its objects
-    /// again.
+    /// Prepares for the questions: creates a first object, and checks that the probe can remove it again.
     pub(crate) fn start(&mut self, skipped: BTreeSet<Vec<String>>) -> Result<(), ProbeError> {
         self.skipped = skipped;
 
-        // A device may store only some kinds of session objects. If an earlier child has discovered that, its
-        // question isn't asked again, so the result must be taken from the answers.
+        // A device may silently turn some kinds of session objects into token objects. If an earlier child
+        // found that out, the question isn't asked again, so this child must learn it from the answers.
         if shows_stored_session_objects(&self.answers) {
-            self.record_unwanted_storage();
+            self.handle_unwanted_storage();
         }
 
         self.channel.send_step("the creation of a first object");
         self.health_check = Some(self.create_first_object()?);
         let keeps_labels = self.own_objects.iter().any(OwnObject::is_labeled);
 
-        // Replacing the session closes the old one, which should remove the object.
+        // Replacing the session closes the old one. The first object survives that only if it was stored.
         self.session = self.token.open().map_err(ProbeError::Unhealthy)?;
-        let is_stored = self.delete_survivors(0)?;
+        let is_stored = self.delete_survivors(0)? > 0;
 
         if !keeps_labels && (is_stored || self.options.token_objects) {
             return Err(ProbeError::LosesLabels);
         }
         if is_stored {
-            self.record_unwanted_storage();
+            self.handle_unwanted_storage();
         }
         Ok(())
     }
@@ -202,7 +203,7 @@ impl<'m> Prober<'m> {
             return None;
         }
 
-        // The supervisor attributes a crash to the question that was reported last.
+        // Report the question first, because the supervisor attributes a crash to the last reported question.
         self.channel.send(&Report::Asking(name.clone()));
         self.question_stack.push(name);
 
@@ -244,7 +245,7 @@ impl<'m> Prober<'m> {
         });
 
         match result {
-            // A failure to open the session says nothing about the call.
+            // A failure to open the session must not be recorded as the call's answer, so the child stops.
             Err(code) if !was_opened => self.halt(ProbeError::Unhealthy(code)),
             result => result,
         }
@@ -255,9 +256,9 @@ impl<'m> Prober<'m> {
         &mut self,
         calls: impl FnOnce(&mut Self) -> Option<T>,
     ) -> Option<T> {
-        let read_only_session = self.token.open_with(CKF_SERIAL_SESSION, false).ok()?;
+        let read_only_session = self.token.open_read_only().ok()?;
         let group_session = mem::replace(&mut self.session, read_only_session);
-        // The health check creates an object, which a read-only session may not allow.
+        // The health check is suspended, because it creates an object, which a read-only session may forbid.
         let health_check = self.health_check.take();
 
         let first_new_object = self.own_objects.len();
@@ -284,9 +285,10 @@ impl<'m> Prober<'m> {
         // Restoring the group's session closes the temporary one.
         self.session = group_session;
 
-        let is_stored = self.delete_survivors(first_new_object).unwrap_or_else(|error| self.halt(error));
+        let survivors = self.delete_survivors(first_new_object).unwrap_or_else(|error| self.halt(error));
+        let is_stored = survivors > 0;
         if is_stored {
-            self.record_unwanted_storage();
+            self.handle_unwanted_storage();
         }
         is_created && !is_stored
     }
@@ -308,7 +310,7 @@ impl<'m> Prober<'m> {
 
     /// Records that the device stored an object that should have been a session object. Stops the probe
     /// unless the user allows token objects.
-    pub(crate) fn record_unwanted_storage(&mut self) {
+    pub(crate) fn handle_unwanted_storage(&mut self) {
         self.stores_all_objects = true;
         if !self.options.token_objects {
             self.halt(ProbeError::StoresObjects);
@@ -320,12 +322,13 @@ impl<'m> Prober<'m> {
         format!("{}-{number}", self.prefix)
     }
 
-    /// Logs out for the rest of this child's life.
+    /// Logs out. This child never logs in again.
     pub(crate) fn log_out(&mut self) -> CkResult<()> {
-        // The health check would fail without a login.
+        // The health check is disabled, because it would fail without a login.
         self.health_check = None;
         self.expects_login = false;
-        // A logout invalidates the handles of private objects, so the device may reuse them for new objects.
+        // A logout invalidates the handles of private objects. The device may then reuse them for the probe's
+        // new objects, so they must no longer count as foreign.
         self.foreign_objects.clear();
 
         self.session.logout()
@@ -344,10 +347,10 @@ impl<'m> Prober<'m> {
             }
         }
 
-        // Errors are ignored, because the next child searches for these labels again and reports what
-        // remains.
-        for label in 0..self.used_labels {
-            let _ = self.delete_by_label(label);
+        // Errors are ignored, because the next child searches for these labels again and reports any
+        // leftovers.
+        for label_number in 0..self.used_label_count {
+            let _ = self.delete_by_label(label_number);
         }
 
         self.token.module().finalize();
@@ -404,7 +407,8 @@ impl<'m> Prober<'m> {
 
     /// Stops the probe if the device can no longer create the object that it created first.
     fn check_health(&mut self) {
-        // Taking the check prevents recursion if the check itself gets an ambiguous code.
+        // While the check runs, `health_check` is `None`, so that an ambiguous code can't start another
+        // check.
         let Some((creation, templates)) = self.health_check.take() else { return };
 
         let first_new_object = self.own_objects.len();
@@ -417,7 +421,7 @@ impl<'m> Prober<'m> {
     }
 }
 
-/// Returns whether the answers show that some kind of session object gets `CKA_TOKEN` set to true.
+/// Returns whether the answers show that a requested session object had `CKA_TOKEN` set to true.
 fn shows_stored_session_objects(answers: &Answers) -> bool {
     answers.iter().any(|(subject, question, answer)| {
         matches!(subject, Subject::Default(Storage::Any, ..))

@@ -1,4 +1,6 @@
-//! The supervisor's handle to one child process.
+//! The [`Supervisor`](crate::Supervisor)'s handle to one child process, which loads the probed module.
+//!
+//! The child receives a [`Request`], and responds with one [`Report`] per line.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::process::{Child, Command};
@@ -18,7 +20,7 @@ const READ_RETRY_DELAY: Duration = Duration::from_millis(5);
 /// How long to wait for the module's last line of output after the child has exited.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of bytes that an error message quotes from the module's output.
-const MAX_QUOTED_OUTPUT: u64 = 200;
+const MAX_QUOTED_BYTES: u64 = 200;
 
 /// A running child. Dropping it kills the process.
 pub(crate) struct Process {
@@ -26,7 +28,7 @@ pub(crate) struct Process {
     channel: BufReader<ChildChannel>,
     /// Receives the last line that the child printed, once the child has closed its output.
     last_output: Receiver<String>,
-    /// The longest wait for one report.
+    /// The maximum time to wait for one report.
     timeout: Duration,
 }
 
@@ -36,7 +38,8 @@ impl Process {
         let (output_reader, output_writer) = io::pipe()?;
         command.stdout(output_writer.try_clone()?).stderr(output_writer);
 
-        // `spawn` shields the child from a Ctrl-C in the terminal, so that it can still delete its objects.
+        // `spawn` shields the child from a Ctrl-C in the terminal, so that the child can still delete its
+        // objects.
         let (child, channel) = ChildChannel::spawn(command, POLL_INTERVAL)?;
         let (sender, last_output) = mpsc::channel();
         thread::spawn(move || sender.send(last_line(BufReader::new(output_reader))));
@@ -72,6 +75,7 @@ impl Process {
                         .map_err(|_| ProbeError::Crash("it wrote to the probe's socket".to_owned()));
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                // The channel is closed or broken, so the child is probably exiting.
                 _ => thread::sleep(READ_RETRY_DELAY),
             }
 
@@ -101,7 +105,7 @@ impl Process {
     }
 
     fn kill(&mut self) {
-        // These calls fail only if the child has already exited.
+        // Errors are ignored, because they mean that the child has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -114,12 +118,12 @@ impl Drop for Process {
 }
 
 /// Reads `output` to its end, and returns the last line that isn't blank. Of a long line, only the last chunk
-/// of at most [`MAX_QUOTED_OUTPUT`] bytes is kept.
+/// of at most [`MAX_QUOTED_BYTES`] bytes is kept.
 fn last_line(mut output: impl BufRead) -> String {
     let mut line = Vec::new();
     let mut last = String::new();
 
-    while let Ok(1..) = output.by_ref().take(MAX_QUOTED_OUTPUT).read_until(b'\n', &mut line) {
+    while let Ok(1..) = output.by_ref().take(MAX_QUOTED_BYTES).read_until(b'\n', &mut line) {
         let text = line.trim_ascii();
         if !text.is_empty() {
             last = String::from_utf8_lossy(text).into_owned();

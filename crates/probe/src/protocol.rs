@@ -1,4 +1,5 @@
-//! The JSON messages between the supervisor and a child.
+//! The JSON messages between the [`Supervisor`](crate::Supervisor) and a child process, which loads the
+//! probed module. The child receives one [`Request`], and responds with a series of [`Report`]s.
 //!
 //! The messages travel over a socket instead of standard output, because the module may print there.
 
@@ -29,9 +30,9 @@ pub struct Options {
     pub allow_non_empty: bool,
     /// Whether to skip most of the questions that need a new key.
     pub quick: bool,
-    /// The time limit of one question.
+    /// The time limit for one question, which can involve many calls.
     pub timeout: Duration,
-    /// The time limit of a call that neither generates a key nor waits for a PIN pad.
+    /// The time limit for a call that neither generates a key nor waits for a PIN pad.
     pub call_timeout: Duration,
 }
 
@@ -61,7 +62,7 @@ pub struct TokenDescription {
 pub(crate) struct Request {
     pub(crate) options: Options,
     pub(crate) task: Task,
-    /// The answers so far, as the text of an unfinished twin file.
+    /// The answers so far, in the text format of [`strongroom_twin::Answers`].
     pub(crate) answers: String,
     pub(crate) pin_length: usize,
 }
@@ -71,8 +72,8 @@ pub(crate) struct Request {
 pub(crate) enum Task {
     /// Describe the token, without logging in.
     Inspect,
-    /// Ask the questions from `first_group` on. Each entry of `skipped` excludes one question, as
-    /// `[subject, question]`, or a whole subject, as `[subject]`.
+    /// Ask all groups of questions, starting at index `first_group`. Each entry of `skipped` excludes one
+    /// question, as `[subject, question]`, or a whole subject, as `[subject]`.
     Ask { first_group: usize, skipped: BTreeSet<Vec<String>> },
     /// Delete the probe's objects, and count the remaining objects.
     CleanUp,
@@ -93,9 +94,9 @@ pub(crate) enum Report {
     ReadsOnly,
     /// The child starts the group of questions with this index.
     Group(usize),
-    /// The subject and the question that the following calls belong to.
+    /// The following calls belong to this `[subject, question]`.
     Asking([String; 2]),
-    /// A subject, a question and its answer.
+    /// A result, as `[subject, question, answer]`.
     Answer([String; 3]),
     /// A call has exceeded [`Options::call_timeout`].
     Hang,

@@ -1,4 +1,7 @@
 //! Runs child processes until all questions are asked, and decides how to continue when a child fails.
+//!
+//! Only a child loads the probed module. It asks the questions group by group, and reports each answer at
+//! once. If it crashes or hangs, the next child resumes at the same group, and retries or skips the question.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -72,9 +75,17 @@ struct ChildState {
 struct Failures {
     /// The questions to skip, each as `[subject, question]`, or as `[subject]` for a whole subject.
     skipped: BTreeSet<Vec<String>>,
-    /// The groups and questions at which a child has failed and been replaced. Each gets only one retry.
+    /// The steps that have used up their one retry, as the group's index and the `[subject, question]`, if
+    /// any.
     retried: BTreeSet<(usize, Option<[String; 2]>)>,
     children_without_progress: usize,
+}
+
+/// Whether [`Observer::must_stop`] can interrupt a child.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Interruptible {
+    Yes,
+    No,
 }
 
 impl<'a> Supervisor<'a> {
@@ -96,12 +107,12 @@ impl<'a> Supervisor<'a> {
     /// Returns the reason why the token can't be probed.
     pub fn inspect(&mut self) -> Result<TokenDescription, ProbeError> {
         let mut process = self.start_child(Task::Inspect, &[])?;
-        let Err(error) = self.follow_child(&mut process, false) else {
+        let Err(error) = self.follow_child(&mut process, Interruptible::No) else {
             return self.child.token.take().ok_or(ProbeError::NoToken);
         };
 
-        // Only this child's output is safe to show. It never received the PIN, so the module can't have
-        // printed the PIN.
+        // Unlike the output of later children, this child's output is safe to show. The child never received
+        // the PIN, so the module can't have printed it.
         let error = self.add_context(error);
         match process.into_last_output() {
             Some(output) => Err(ProbeError::WithOutput(error.into(), output)),
@@ -113,8 +124,8 @@ impl<'a> Supervisor<'a> {
     pub fn run(mut self, pin: &[u8]) -> (Outcome, Result<(), ProbeError>) {
         let mut result = self.ask_all(pin).map_err(|error| self.add_context(error));
 
-        // The cleanup logs in again. It runs only if the last login succeeded, so a wrong PIN is never
-        // retried.
+        // The cleanup logs in again, so it runs only if the last login succeeded. Otherwise it could retry a
+        // wrong PIN, and lock the user out.
         if self.child.is_logged_in && !self.outcome.is_read_only {
             let cleanup_result = self.clean_up(pin).map_err(|error| self.add_context(error));
             self.outcome.objects_after = self.child.object_count;
@@ -135,7 +146,7 @@ impl<'a> Supervisor<'a> {
             let answers_before = self.outcome.answers.count();
             let task = Task::Ask { first_group: self.group, skipped: failures.skipped.clone() };
             let mut process = self.start_child(task, pin)?;
-            let Err(error) = self.follow_child(&mut process, true) else { return Ok(()) };
+            let Err(error) = self.follow_child(&mut process, Interruptible::Yes) else { return Ok(()) };
 
             if self.outcome.answers.count() > answers_before {
                 failures.children_without_progress = 0;
@@ -170,8 +181,11 @@ impl<'a> Supervisor<'a> {
         // Some modules leak resources, and work again in a new process, so each step gets one retry. But a
         // question that crashed or hung the module is never repeated.
         let question_killed_child = is_crash_or_hang(&error) && current.is_some();
-        if !question_killed_child && failures.retried.insert((self.group, current.clone())) {
-            return Ok(());
+        if !question_killed_child {
+            let is_first_failure = failures.retried.insert((self.group, current.clone()));
+            if is_first_failure {
+                return Ok(());
+            }
         }
 
         // Only a question can be skipped, and skipping doesn't help on a full token.
@@ -195,7 +209,7 @@ impl<'a> Supervisor<'a> {
     /// token.
     fn clean_up(&mut self, pin: &[u8]) -> Result<(), ProbeError> {
         let mut process = self.start_child(Task::CleanUp, pin)?;
-        self.follow_child(&mut process, false)
+        self.follow_child(&mut process, Interruptible::No)
     }
 
     fn start_child(&mut self, task: Task, pin: &[u8]) -> Result<Process, ProbeError> {
@@ -212,9 +226,13 @@ impl<'a> Supervisor<'a> {
     }
 
     /// Processes a child's reports until it exits, and returns the result of its task.
-    fn follow_child(&mut self, process: &mut Process, is_interruptible: bool) -> Result<(), ProbeError> {
+    fn follow_child(
+        &mut self,
+        process: &mut Process,
+        interruptible: Interruptible,
+    ) -> Result<(), ProbeError> {
         loop {
-            match process.next_report(|| is_interruptible && self.observer.must_stop())? {
+            match process.next_report(|| interruptible == Interruptible::Yes && self.observer.must_stop())? {
                 Report::Step(step) => {
                     self.child.step = step;
                     self.child.question = None;
@@ -239,7 +257,7 @@ impl<'a> Supervisor<'a> {
                 }
                 Report::Hang => return Err(ProbeError::Timeout(self.options.call_timeout.as_secs())),
                 Report::End(result) => {
-                    // The child still cleans up and calls `C_Finalize`. A failure there doesn't change the
+                    // Let the child clean up and call `C_Finalize`. A failure there doesn't change the
                     // result.
                     process.wait_for_exit();
                     return result;
@@ -249,8 +267,8 @@ impl<'a> Supervisor<'a> {
     }
 
     fn enter_group(&mut self, index: usize) {
-        // The token has passed the check for other objects. Any object that a later child finds may be left
-        // over from a rejected call, and must not stop the probe.
+        // A child starts a group only if the token was empty enough. Later children skip that check, because
+        // an object that they find may be left over from one of the probe's own rejected calls.
         self.options.allow_non_empty = true;
         self.group = index;
 

@@ -1,7 +1,7 @@
-//! Detects a call of the module that hangs.
+//! Detects a hanging call into the probed PKCS#11 module.
 //!
-//! The timeout of a whole question must be long enough for key generation. Most calls are fast, so the
-//! watchdog can apply a much shorter timeout to them.
+//! The probe's general timeout must be long enough for key generation. Most calls are fast, so the watchdog
+//! applies a much shorter timeout to them.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -10,11 +10,12 @@ use parking_lot::Mutex;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The function that the module is running, and when it started. One entry suffices, because only a child's
-/// main thread calls the module.
+/// The function that the module is running, and when it started. One entry suffices, because only the main
+/// thread calls the module.
 static CURRENT_CALL: Mutex<Option<(&str, Instant)>> = Mutex::new(None);
 
-/// Runs `call`, which enters the module's `function`, under the watchdog's observation.
+/// Runs `call`, which calls the module's `function`, and lets [`wait_for_hang`] see how long it's been
+/// running.
 pub(crate) fn watch<T>(function: &'static str, call: impl FnOnce() -> T) -> T {
     *CURRENT_CALL.lock() = Some((function, Instant::now()));
     let result = call();

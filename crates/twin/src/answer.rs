@@ -1,4 +1,7 @@
-//! The answers that a device can give to the probe's questions, and their spelling in a twin file.
+//! A device's answers to the probe's [questions](crate::Question), and their spelling in a twin file.
+//!
+//! `strongroom probe` tests how a PKCS#11 device behaves, and saves the results in a twin file. There, an
+//! answer is a TOML key that lists its questions, as in `ok = ["plain", "multi-part"]`.
 
 use std::fmt;
 
@@ -7,46 +10,47 @@ use strongroom_model::ReturnCode;
 use crate::Operation;
 use crate::names::{self, short_name};
 
-/// The length of the longest text field in `CK_TOKEN_INFO`.
-const MAX_TEXT: usize = 32;
+/// The length in bytes of the longest text field in `CK_TOKEN_INFO`.
+const MAX_TEXT_LEN: usize = 32;
 
-/// The answer to a [`Question`](crate::Question).
+/// The answer to a [`Question`](crate::Question). Each variant shows an example of its spelling in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The call succeeds.
+    /// `ok`: the call succeeds.
     Ok,
-    /// The call succeeds, but the object doesn't get the attribute's value.
+    /// `ignored`: the call succeeds, but the device silently ignores the attribute.
     Ignored,
-    /// The call fails with this code, which is never `CKR_OK`.
+    /// `MECHANISM_INVALID`: the call fails with this code, which is never `CKR_OK`.
     Rejected(ReturnCode),
-    /// The `Init` function succeeds, and the next call of the operation fails with this code.
-    Later(ReturnCode),
-    /// The value of a flag or a boolean attribute.
+    /// `DATA_LEN_RANGE later`: the operation's `Init` function succeeds, and its next call fails with this
+    /// code.
+    RejectedAfterInit(ReturnCode),
+    /// `true`: the value of a flag or a boolean attribute.
     Bool(bool),
-    /// The value of a limit or a numeric attribute.
+    /// `number 16`: the value of a limit or a numeric attribute.
     Number(u64),
-    /// The attribute exists, and its value is empty.
+    /// `empty`: the attribute exists, and its value is empty.
     Empty,
-    /// The attribute exists, and its value depends on the object.
+    /// `present`: the attribute exists, and its value depends on the object.
     Present,
-    /// `CKA_EC_POINT` is wrapped in a DER OCTET STRING.
+    /// `der`: `CKA_EC_POINT` is wrapped in a DER OCTET STRING.
     Der,
-    /// `CKA_EC_POINT` is a raw point, without a DER OCTET STRING around it.
+    /// `raw`: `CKA_EC_POINT` is a raw point, without a DER OCTET STRING around it.
     Raw,
-    /// The major and minor number of a `CK_VERSION`.
+    /// `version 2.40`: the major and minor number of a `CK_VERSION`.
     Version(u8, u8),
-    /// A name, such as the manufacturer's. Create this variant with [`Self::text`].
+    /// `text Acme`: a name, such as the manufacturer's. Create this variant with [`Self::text`].
     Text(Box<str>),
-    /// The device lists the mechanism, with these key sizes and flags.
+    /// `16..32 encrypt wrap`: the device lists the mechanism, with these key sizes and flags.
     Mechanism(Box<MechanismInfo>),
 }
 
 /// The content of a `CK_MECHANISM_INFO`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MechanismInfo {
-    /// The minimum key size, in the mechanism's unit.
+    /// `ulMinKeySize`, in bits or bytes depending on the mechanism.
     pub min_key: u64,
-    /// The maximum key size, in the mechanism's unit.
+    /// `ulMaxKeySize`, in the same unit.
     pub max_key: u64,
     /// The `CKF_*` flags of the supported operations.
     pub flags: u64,
@@ -56,7 +60,7 @@ impl Answer {
     /// Creates the answer for a padded text field. Characters that would need an escape in the file become
     /// `?`.
     pub fn text(field: &[u8]) -> Self {
-        let bytes = field.iter().copied().take(MAX_TEXT).take_while(|byte| *byte != 0);
+        let bytes = field.iter().copied().take(MAX_TEXT_LEN).take_while(|byte| *byte != 0);
         let text: String = bytes.map(sanitize).collect();
         Self::Text(text.trim().into())
     }
@@ -72,7 +76,7 @@ impl Answer {
     /// Returns the return code if the answer is a rejection.
     pub fn code(&self) -> Option<ReturnCode> {
         match self {
-            Self::Rejected(code) | Self::Later(code) => Some(*code),
+            Self::Rejected(code) | Self::RejectedAfterInit(code) => Some(*code),
             _ => None,
         }
     }
@@ -98,7 +102,7 @@ impl Answer {
                 Self::Mechanism(Box::new(MechanismInfo::parse(sizes, flags)?))
             }
             (code, "") => Self::Rejected(parse_error_code(code)?),
-            (code, "later") => Self::Later(parse_error_code(code)?),
+            (code, "later") => Self::RejectedAfterInit(parse_error_code(code)?),
             _ => return None,
         };
 
@@ -107,7 +111,7 @@ impl Answer {
 }
 
 impl MechanismInfo {
-    /// Parses the two parts of an answer such as `16..32 encrypt wrap`.
+    /// Parses an answer such as `16..32 encrypt wrap`, which the caller has split at its first space.
     fn parse(sizes: &str, flag_names: &str) -> Option<Self> {
         let (min_key, max_key) = sizes.split_once("..")?;
 
@@ -129,7 +133,7 @@ impl fmt::Display for Answer {
             Self::Ok => f.write_str("ok"),
             Self::Ignored => f.write_str("ignored"),
             Self::Rejected(code) => short_name(code).fmt(f),
-            Self::Later(code) => write!(f, "{} later", short_name(code)),
+            Self::RejectedAfterInit(code) => write!(f, "{} later", short_name(code)),
             Self::Bool(value) => value.fmt(f),
             Self::Number(number) => write!(f, "number {number}"),
             Self::Empty => f.write_str("empty"),
@@ -155,6 +159,7 @@ impl fmt::Display for MechanismInfo {
             }
         }
 
+        // Flags that aren't operations, such as `CKF_HW`, have no name in a file and are written as a number.
         if unnamed_flags != 0 {
             write!(f, " {unnamed_flags:#x}")?;
         }
@@ -176,7 +181,7 @@ fn is_size_range(text: &str) -> bool {
     text.starts_with(|first: char| first.is_ascii_digit()) && text.contains("..")
 }
 
-/// Parses any return code other than `CKR_OK`.
+/// Parses a return code. Returns `None` for `CKR_OK`, which can't be the code of a rejection.
 fn parse_error_code(name: &str) -> Option<ReturnCode> {
     names::parse_return_code(name).filter(|code| *code != ReturnCode::OK)
 }

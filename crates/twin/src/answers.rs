@@ -1,4 +1,7 @@
 //! The answers of one device, indexed by subject and question.
+//!
+//! A twin file is either *probed*, which means that `strongroom probe` wrote it, or handwritten. The probed
+//! files of Strongroom's own profiles are built into this crate.
 
 use std::collections::BTreeMap;
 
@@ -30,8 +33,8 @@ pub(crate) static STANDARD: &str = probed!("standard");
 pub struct Answers {
     /// The table of each subject, sorted by question.
     pub(crate) tables: FxHashMap<Subject, Vec<Entry>>,
-    /// The ID of the probe's run, as long as the run hasn't finished. The labels of the run's objects contain
-    /// this random number.
+    /// The random ID of the probe run that is writing the file, or `None` if that run has finished. The run's
+    /// objects have the ID in their labels, so that a resumed run can find and delete them.
     pub unfinished: Option<u32>,
 }
 
@@ -86,9 +89,9 @@ impl Answers {
         }
     }
 
-    /// Returns all answers, in the order of the file.
+    /// Returns all answers, sorted by subject and question.
     pub fn iter(&self) -> impl Iterator<Item = (Subject, Question, &Answer)> {
-        self.sorted()
+        self.sorted_tables()
             .into_iter()
             .flat_map(|(subject, table)| table.iter().map(|entry| (*subject, entry.question, &entry.answer)))
     }
@@ -98,9 +101,9 @@ impl Answers {
         self.tables.values().map(Vec::len).sum()
     }
 
-    /// Returns the permissive settings that the device accepts individually when it creates `kind`. The
-    /// question `all` combines them in one call.
-    pub fn permissions(&self, origin: Origin, kind: Kind) -> Vec<Setting> {
+    /// Returns the permissive settings, such as `SIGN=true` or `SENSITIVE=false`, that the device accepts one
+    /// at a time when it creates `kind`. The question `all` combines them in one call.
+    pub fn permissive_settings(&self, origin: Origin, kind: Kind) -> Vec<Setting> {
         let usages = Usage::ATTRIBUTES.into_iter().map(|usage| (usage, true));
         let candidates = usages.chain([
             (AttributeType::EXTRACTABLE, true),
@@ -109,12 +112,13 @@ impl Answers {
         ]);
 
         let mut accepted = Vec::new();
-        for half in origin.kinds(kind) {
-            let subject = Subject::Template(Storage::Any, origin, half);
+        for created_kind in origin.kinds(kind) {
+            let subject = Subject::Template(Storage::Any, origin, created_kind);
             for (attribute, value) in candidates.clone() {
                 if self.accepts(subject, Question::Flag(attribute, value)) {
                     let mut setting = Setting::new(attribute, value);
-                    setting.is_public = half != kind;
+                    // A pair's combinations belong to its private key, so the other kind is the public key.
+                    setting.is_public = created_kind != kind;
                     accepted.push(setting);
                 }
             }
@@ -123,7 +127,7 @@ impl Answers {
     }
 
     /// Returns the tables in the order in which they are written to a file.
-    pub(crate) fn sorted(&self) -> BTreeMap<&Subject, &Vec<Entry>> {
+    pub(crate) fn sorted_tables(&self) -> BTreeMap<&Subject, &Vec<Entry>> {
         self.tables.iter().collect()
     }
 
@@ -138,8 +142,10 @@ impl Answers {
         Some(&table[index])
     }
 
-    /// Returns the entry for a question, together with the subject whose table contains it. Falls back to the
-    /// more general question that covers it.
+    /// Returns the entry for a question, together with the subject whose table contains it.
+    ///
+    /// If there is no such entry, a more general one applies: `others` for an unlisted mechanism,
+    /// `max-sessions` for `max-rw-sessions`, and the table for all objects instead of that for token objects.
     pub(crate) fn lookup(&self, subject: Subject, question: Question) -> Option<(Subject, &Entry)> {
         if let Some(entry) = self.entry(subject, question) {
             return Some((subject, entry));
@@ -150,7 +156,7 @@ impl Answers {
             Subject::Token if question == Keyword::MaxRwSessions.into() => {
                 (subject, Keyword::MaxSessions.into())
             }
-            _ => (subject.general()?, question),
+            _ => (subject.for_all_objects()?, question),
         };
         Some((subject, self.entry(subject, question)?))
     }
@@ -160,8 +166,8 @@ impl Answers {
         self.lookup(subject, question).map(|(_, entry)| &entry.answer)
     }
 
-    /// Returns whether the file was written by the probe rather than by hand. The probe always records the
-    /// following properties of the token, which a handwritten file has no need to list completely.
+    /// Returns whether the probe wrote the file. A file doesn't state this, so it counts as probed if it has
+    /// all the token properties below. The probe always records them, and a handwritten file doesn't need to.
     pub(crate) fn is_probed(&self) -> bool {
         [
             Keyword::Manufacturer,

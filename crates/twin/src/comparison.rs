@@ -1,4 +1,4 @@
-//! Finds the questions that two devices answer differently.
+//! Finds the questions that two devices answer differently, by comparing their twin files.
 
 use std::collections::BTreeSet;
 
@@ -54,10 +54,13 @@ impl DifferenceKind {
 
 /// Compares the answers of two devices.
 ///
-/// If a handwritten file omits a question, the answer of the `standard` profile applies, as it does in the
-/// file's twin. If a probed file omits a question, the probe couldn't ask it, so it isn't compared. The
-/// exception is a question that the other file rejects by hand, because that file's twin does reject the
-/// call.
+/// A file can omit a question that the other file answers:
+///
+/// - If the file is handwritten, the answer of the `standard` profile applies, as it does in the file's twin.
+/// - If the probe wrote the file, it couldn't ask the question, so the question isn't compared.
+///
+/// A handwritten rejection is compared even if the other side has no answer, because the twin of the
+/// handwritten file does reject the call. The other side's answer to `plain` then stands in.
 pub fn compare(first: &Answers, second: &Answers) -> Comparison {
     let standard = Answers::of_profile(Profile::Standard);
     let questions: BTreeSet<_> =
@@ -93,10 +96,10 @@ fn comparable_answers(
 
     match answers {
         [Some(first_answer), Some(second_answer)] => Some([first_answer, second_answer]),
-        [Some(answer), None] if is_rejected_by_hand(first, subject, question) => {
+        [Some(answer), None] if has_handwritten_rejection(first, subject, question) => {
             Some([answer, plain_answer(second, subject)])
         }
-        [None, Some(answer)] if is_rejected_by_hand(second, subject, question) => {
+        [None, Some(answer)] if has_handwritten_rejection(second, subject, question) => {
             Some([plain_answer(first, subject), answer])
         }
         _ => None,
@@ -115,11 +118,12 @@ fn stated_answer(file: &Answers, subject: Subject, question: Question) -> Option
     }
 }
 
-fn is_rejected_by_hand(file: &Answers, subject: Subject, question: Question) -> bool {
+fn has_handwritten_rejection(file: &Answers, subject: Subject, question: Question) -> bool {
     !file.is_probed() && file.rejects(subject, question)
 }
 
-/// Returns a device's answer to the simplest call of a subject.
+/// Returns a device's answer to `plain`, the simplest call of a subject. If the file has none, the call is
+/// assumed to work.
 fn plain_answer(file: &Answers, subject: Subject) -> Answer {
     file.get(subject, Question::PLAIN).cloned().unwrap_or(Answer::Ok)
 }

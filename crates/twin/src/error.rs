@@ -1,22 +1,23 @@
-//! The errors that make a twin file unusable.
+//! The errors that make a twin file, the description of a device's behavior, unusable.
 
 use std::io;
 
 use strongroom_text::{NotText, visible};
 
-use crate::{Answer, FORMAT, MAX_FILE, Question, Subject};
+use crate::{Answer, FORMAT, MAX_FILE_SIZE, Question, Subject};
 
 /// The maximum number of characters that a message quotes from the file.
-const MAX_QUOTED: usize = 60;
+const MAX_QUOTED_CHARS: usize = 60;
 
-/// The reason why a twin file can't be used. Each message is worded to follow "FILE can't be used: ".
+/// The reason why a twin file can't be used. Callers print each message after "FILE can't be used: ", so "it"
+/// in a message is the file.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     /// The file can't be read.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// The file has more than [`MAX_FILE`] bytes.
-    #[error("it's larger than {} MiB, the limit for a twin's file", MAX_FILE >> 20)]
+    /// The file has more than [`MAX_FILE_SIZE`] bytes.
+    #[error("it's larger than {} MiB, the limit for a twin's file", MAX_FILE_SIZE >> 20)]
     TooLarge,
     /// The file isn't text in any supported encoding.
     #[error("it {0}")]
@@ -32,7 +33,8 @@ pub enum FileError {
     Unfinished,
 }
 
-/// A mistake in one line of a twin file. A `String` in a variant is the offending text.
+/// A mistake in one line of a twin file. A `String` in a variant is the offending text. `Expected` describes
+/// the missing syntax.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum LineError {
@@ -69,6 +71,6 @@ pub enum LineError {
 
 /// Quotes text from the file for a message. The text is shortened, and control characters are escaped.
 fn quote(text: &str) -> String {
-    let excerpt: String = text.chars().take(MAX_QUOTED).collect();
+    let excerpt: String = text.chars().take(MAX_QUOTED_CHARS).collect();
     format!("\"{}\"", visible(&excerpt))
 }

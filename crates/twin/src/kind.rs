@@ -1,4 +1,4 @@
-//! The kinds of objects and the elliptic curves that questions refer to.
+//! The kinds of objects and the elliptic curves that a twin file can name, such as `ec-private` and `p256`.
 
 use std::fmt;
 
@@ -32,12 +32,12 @@ pub struct Kind {
 }
 
 impl Kind {
-    /// The kind of certificates.
+    /// Certificates.
     pub const CERTIFICATE: Self = Self { key_type: None, class: ObjectClass::Certificate };
-    /// The kind of data objects.
+    /// Data objects.
     pub const DATA: Self = Self { key_type: None, class: ObjectClass::Data };
 
-    /// Returns the kind whose answers apply to an object. HMAC keys count as generic secrets.
+    /// Returns the kind of an object. HMAC keys count as generic secrets, so they share their answers.
     pub fn new(class: ObjectClass, key_type: Option<KeyType>) -> Self {
         let key_type = key_type.map(|key_type| match key_type {
             KeyType::Hmac(_) => KeyType::GenericSecret,
@@ -46,7 +46,7 @@ impl Kind {
         Self { key_type, class }
     }
 
-    /// Returns the kind of the secret keys or, for an asymmetric type, the private keys of `key_type`.
+    /// Returns the secret-key kind of a symmetric type, or the private-key kind of an asymmetric type.
     pub const fn key(key_type: KeyType) -> Self {
         let class = if key_type.is_secret() { ObjectClass::SecretKey } else { ObjectClass::PrivateKey };
         Self { key_type: Some(key_type), class }
@@ -60,11 +60,14 @@ impl Kind {
         keys.chain(parameters).chain([Self::CERTIFICATE, Self::DATA])
     }
 
-    /// Returns the kinds that are generated together. For either half of a key pair, they are the public and
-    /// the private key, in that order. Any other kind is generated alone.
+    /// Returns the kinds that one call generates together with this kind. For either half of a key pair, the
+    /// result is the public and the private key, in that order. For any other kind, it's only that kind.
     pub fn generated(self) -> Vec<Self> {
         let pair = [ObjectClass::PublicKey, ObjectClass::PrivateKey];
-        if pair.contains(&self.class) { pair.map(|class| Self { class, ..self }).into() } else { vec![self] }
+        if !pair.contains(&self.class) {
+            return vec![self];
+        }
+        pair.map(|class| Self { class, ..self }).into()
     }
 
     /// Returns the default mechanism for generating keys of this kind, or `None` if the kind isn't a key.
@@ -104,6 +107,7 @@ impl Kind {
         Some(Self::new(class, Some(key_type)))
     }
 
+    /// Returns the row of [`KEY_TYPES`] for this kind's key type.
     fn key_type_row(self) -> Option<(KeyType, &'static str, MechanismType)> {
         KEY_TYPES.into_iter().find(|(key_type, ..)| Some(*key_type) == self.key_type)
     }
@@ -137,7 +141,8 @@ named! {
 impl Curve {
     /// Parses the name that a standard uses for a curve, such as `secp256r1` or `P-256`, ignoring case.
     pub(crate) fn from_standard_name(name: &str) -> Option<Self> {
-        /// The prefix and suffix around the size in a standard name, and the prefix in a twin file.
+        /// Each row has the prefix and the suffix of a standard name, followed by the prefix in a twin file.
+        /// For example, the first row turns `secp256r1` into `p256`.
         const SPELLINGS: [(&str, &str, &str); 4] =
             [("secp", "r1", "p"), ("prime", "v1", "p"), ("secp", "k1", "k"), ("brainpoolp", "r1", "bp")];
 

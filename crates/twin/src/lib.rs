@@ -1,9 +1,9 @@
 //! Twins: clusters that imitate another PKCS#11 device.
 //!
 //! `strongroom probe` asks a device each [`Question`] about each [`Subject`], and saves the [`Answers`] in a
-//! twin file. A [`Twin`] recognizes those questions in an application's calls, and responds as the device
-//! did. The probe and the twin share the types of this crate, so they always agree on how a question is
-//! spelled.
+//! twin file. A [`Twin`] runs inside Strongroom's PKCS#11 module. It recognizes those questions in an
+//! application's calls, and responds as the device did. The probe and the twin share the types of this crate,
+//! so they agree on how a question is spelled.
 //!
 //! `docs/reference/twin-files.md` describes the file format.
 
@@ -29,7 +29,7 @@ pub use error::{FileError, LineError};
 pub use kind::{Curve, Kind};
 pub use names::digest_mechanism;
 pub use question::{Keyword, Measure, Question, Setting};
-pub use reader::MAX_FILE;
+pub use reader::MAX_FILE_SIZE;
 pub use replay::{Change, Object, Provenance, Reading, Rejection, Twin};
 pub use strongroom_model::function::Operation;
 pub use subject::{Origin, Storage, Subject};

@@ -1,6 +1,6 @@
-//! The names of PKCS#11 constants in a twin file.
+//! The names of PKCS#11 constants in a twin file, and a macro for enums whose variants have names there.
 //!
-//! The writer omits the prefixes `CKA_`, `CKM_` and `CKR_`. The parser accepts names with or without them.
+//! A file is written without the prefixes `CKA_`, `CKM_` and `CKR_`, but the parser also accepts them.
 
 use strongroom_model::{AttributeType, Hash, MECHANISMS, MechanismType, ReturnCode, mechanisms_and_aliases};
 
@@ -40,7 +40,8 @@ pub(crate) use named;
 /// The length of the prefixes `CKA_`, `CKM_` and `CKR_`.
 const PREFIX_LEN: usize = 4;
 
-/// Returns the digest mechanism by which questions and parameters identify a hash, such as `CKM_SHA256`.
+/// Returns the digest mechanism of a hash, such as `CKM_SHA256`. Twin files and PKCS#11 parameters both use
+/// this mechanism to identify the hash.
 pub fn digest_mechanism(hash: Hash) -> MechanismType {
     MECHANISMS
         .iter()
@@ -84,7 +85,8 @@ pub(crate) fn parse_hex_number(text: &str) -> Option<u64> {
     u64::from_str_radix(text.strip_prefix("0x")?, 16).ok()
 }
 
-/// Returns whether `full_name` consists of a prefix and `name`.
-fn has_short_name(full_name: Option<&str>, name: &str) -> bool {
-    full_name.is_some_and(|full_name| full_name.len() == PREFIX_LEN + name.len() && full_name.ends_with(name))
+/// Returns whether `full_name`, such as `CKA_SIGN`, equals `short_name` once its prefix is removed.
+fn has_short_name(full_name: Option<&str>, short_name: &str) -> bool {
+    let Some(full_name) = full_name else { return false };
+    full_name.len() == PREFIX_LEN + short_name.len() && full_name.ends_with(short_name)
 }

@@ -1,14 +1,17 @@
 //! The two forms of `CKA_EC_POINT`: wrapped in a DER OCTET STRING, or raw.
+//!
+//! Devices differ in the form that they accept and return. A form is identified by its [`Keyword`] in a twin
+//! file.
 
 use crate::Keyword;
 
 /// The DER tag of an OCTET STRING.
 const OCTET_STRING: u8 = 4;
-/// In DER, this byte introduces a length from 128 to 255.
-const LONG_LENGTH: u8 = 0x81;
+/// In DER, this byte says that the next byte is the length. It's needed for lengths from 128 to 255.
+const LONG_LENGTH_PREFIX: u8 = 0x81;
 
-/// The lengths of the raw points of all supported curves. None equals another plus its DER header of two or
-/// three bytes, so a raw point is never mistaken for a wrapped one.
+/// The lengths in bytes of the raw points of all supported curves. A DER header adds two or three bytes, and
+/// no two lengths differ by that much, so a raw point is never mistaken for a wrapped one.
 const POINT_LENGTHS: [usize; 8] = [32, 49, 56, 57, 65, 97, 129, 133];
 
 /// Returns the form of a point, which is either [`Keyword::DerPoint`] or [`Keyword::RawPoint`].
@@ -25,15 +28,16 @@ pub fn convert(point: &[u8], form: Keyword) -> Vec<u8> {
 
     match u8::try_from(raw.len()) {
         Ok(length @ ..0x80) => [&[OCTET_STRING, length], raw].concat(),
-        Ok(length) => [&[OCTET_STRING, LONG_LENGTH, length], raw].concat(),
-        // No supported curve has such a long point.
+        Ok(length) => [&[OCTET_STRING, LONG_LENGTH_PREFIX, length], raw].concat(),
+        // No supported curve has points of more than 255 bytes, so such a value is left unchanged.
         Err(_) => raw.to_vec(),
     }
 }
 
 /// Returns the raw point inside a DER OCTET STRING, or `None` if `point` isn't wrapped in one.
 fn strip_der(point: &[u8]) -> Option<&[u8]> {
-    let ([OCTET_STRING, LONG_LENGTH, length, raw @ ..] | [OCTET_STRING, length, raw @ ..]) = point else {
+    let ([OCTET_STRING, LONG_LENGTH_PREFIX, length, raw @ ..] | [OCTET_STRING, length, raw @ ..]) = point
+    else {
         return None;
     };
 

@@ -1,4 +1,7 @@
-//! The questions that the probe asks. Each describes one feature of a call that a twin can recognize.
+//! The questions that `strongroom probe` asks a PKCS#11 device.
+//!
+//! Each question names one feature of a call, such as an attribute in a template. A twin, which imitates the
+//! device, looks for that feature in an application's calls.
 
 use std::fmt;
 
@@ -42,7 +45,8 @@ pub enum Question {
 named! {
     /// A question that consists of a single keyword. `docs/reference/twin-files.md` explains each.
     ///
-    /// The keywords of one subject must stay adjacent, because the parser validates them by range.
+    /// The keywords of one subject must stay adjacent, because `Subject::supports_question` tests them by
+    /// range.
     Keyword {
         Plain = "plain", All = "all", Others = "others",
 
@@ -94,8 +98,8 @@ impl Question {
     /// The simplest form of a call. A device that rejects this form is assumed to reject all others, too.
     pub const PLAIN: Self = Self::Keyword(Keyword::Plain);
 
-    /// Returns the question whether a template can have this attribute. Only a boolean's value is part of the
-    /// question.
+    /// Returns the question that asks whether a template can have this attribute. The value is part of the
+    /// question only if it's a boolean.
     pub fn for_attribute(attribute: AttributeType, value: &Value) -> Self {
         match value {
             Value::Bool(value) => Self::Flag(attribute, *value),
@@ -108,7 +112,7 @@ impl Question {
         Self::Both(first.min(second), first.max(second))
     }
 
-    /// Returns the question whether the value of a key with these protective attributes can be read.
+    /// Returns the question that asks whether the value of a key with these two flags can be read.
     pub fn protection(sensitive: bool, extractable: bool) -> Self {
         Self::both(
             Setting::new(AttributeType::SENSITIVE, sensitive),
@@ -175,7 +179,7 @@ impl Question {
 }
 
 impl Setting {
-    /// Creates a setting of a call's only template or, for a key pair, of the private key's template.
+    /// Creates a setting for a call's only template or, in a key pair, for the private key's template.
     pub(crate) fn new(attribute: AttributeType, value: bool) -> Self {
         let attribute = attribute.0.try_into().expect("an attribute's type fits in Windows's CK_ULONG");
         Self { is_public: false, attribute, value }
@@ -186,11 +190,13 @@ impl Setting {
         AttributeType(self.attribute.into())
     }
 
-    /// Returns the index of the template that has the setting, in a call with `template_count` templates.
-    pub fn position(self, template_count: usize) -> usize {
+    /// Returns the index of the setting's template in a call with `template_count` templates. In a key pair,
+    /// the public key's template comes first.
+    pub fn template_index(self, template_count: usize) -> usize {
         if self.is_public { 0 } else { template_count - 1 }
     }
 
+    /// Parses a setting such as `DECRYPT=true` or `public:WRAP=true`.
     fn parse(text: &str) -> Option<Self> {
         let (is_public, assignment) = match text.trim().strip_prefix("public:") {
             Some(assignment) => (true, assignment),

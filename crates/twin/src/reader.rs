@@ -1,7 +1,18 @@
-//! Parses a twin file.
+//! Parses a twin file, which records how a PKCS#11 device answered the questions of `strongroom probe`.
 //!
-//! Every `C_Initialize` reads the file, so the parser consumes TOML tokens directly instead of building a
-//! document tree.
+//! The file is a subset of TOML. It has one table for each subject, and each key in a table is an answer that
+//! lists its questions:
+//!
+//! ```toml
+//! format = 1
+//!
+//! ["generate aes"]
+//! ok = ["plain", "SIGN=true"]
+//! TEMPLATE_INCONSISTENT = ["SENSITIVE=false"]
+//! ```
+//!
+//! Every `C_Initialize` reads the file, so parsing must be fast. The parser therefore consumes TOML tokens
+//! directly instead of building a document tree.
 
 use std::borrow::Cow;
 use std::collections::hash_map::Entry::{Occupied, Vacant};
@@ -17,8 +28,8 @@ use toml_parser::{ParseError, Raw, Source};
 use crate::answers::Entry;
 use crate::{Answer, Answers, FORMAT, FileError, LineError, Question, Subject};
 
-/// The maximum size of a twin file in bytes, which is several times the size of a probed file.
-pub const MAX_FILE: usize = 2 << 20;
+/// The maximum size of a twin file in bytes (2 MiB). That is several times what the probe writes.
+pub const MAX_FILE_SIZE: usize = 2 << 20;
 
 impl Answers {
     /// Reads a twin file.
@@ -30,7 +41,7 @@ impl Answers {
         Self::from_bytes(&read_file(path)?)
     }
 
-    /// Reads a twin file only up to the end of its table `token`, which comes first in a probed file.
+    /// Reads a twin file only up to the end of the table `token`, which the probe writes first.
     ///
     /// # Errors
     ///
@@ -90,14 +101,14 @@ impl<'t> Reader<'t> {
 
     fn parse_file(&mut self, last_table: Option<Subject>) -> Result<Answers, LineError> {
         let mut answers = Answers::default();
-        while self.has_key() {
-            self.parse_setting(&mut answers)?;
+        while self.skip_to_next_key() {
+            self.parse_top_level_key(&mut answers)?;
         }
 
         let mut entries = Vec::new();
         while self.accept(TokenKind::LeftSquareBracket) {
             let subject = self.parse_subject()?;
-            while self.has_key() {
+            while self.skip_to_next_key() {
                 self.parse_answer(subject, &mut entries)?;
             }
             answers.tables.entry(subject).or_default().append(&mut entries);
@@ -110,15 +121,15 @@ impl<'t> Reader<'t> {
         Ok(answers)
     }
 
-    /// Parses a line above the first table, such as `format = 1`.
-    fn parse_setting(&mut self, answers: &mut Answers) -> Result<(), LineError> {
-        let name = self.string("a subject, such as [\"generate aes\"]")?;
+    /// Parses a line above the first table: either `format = N` or `unfinished = "RUN_ID"`.
+    fn parse_top_level_key(&mut self, answers: &mut Answers) -> Result<(), LineError> {
+        let name = self.parse_string("a subject, such as [\"generate aes\"]")?;
         if name != "format" && name != "unfinished" {
             return Err(LineError::MissingSubject(name.into_owned()));
         }
 
         self.expect(TokenKind::Equals, "=")?;
-        let value = self.string("a value")?;
+        let value = self.parse_string("a value")?;
 
         if name == "format"
             && let Ok(format @ 1..) = value.parse::<u32>()
@@ -137,14 +148,14 @@ impl<'t> Reader<'t> {
 
     /// Parses the header of a table, after its opening bracket.
     fn parse_subject(&mut self) -> Result<Subject, LineError> {
-        let name = self.string("a subject")?;
+        let name = self.parse_string("a subject")?;
         self.expect(TokenKind::RightSquareBracket, "] after a subject in quotes, as in [\"generate aes\"]")?;
-        Subject::parse(&name).ok_or_else(|| unknown_subject(&name))
+        Subject::parse(&name).ok_or_else(|| subject_error(&name))
     }
 
     /// Parses `ANSWER = [QUESTION, ...]`, and adds an entry for each question.
     fn parse_answer(&mut self, subject: Subject, entries: &mut Vec<Entry>) -> Result<(), LineError> {
-        let name = self.string("an answer")?;
+        let name = self.parse_string("an answer")?;
         let Some(answer) = parse_leniently(&name, Answer::parse) else {
             return Err(LineError::UnknownAnswer(name.into_owned()));
         };
@@ -166,12 +177,13 @@ impl<'t> Reader<'t> {
             }
         }
 
+        // Consume the closing bracket.
         self.advance();
         Ok(())
     }
 
     fn parse_question(&mut self, subject: Subject) -> Result<Question, LineError> {
-        let raw = self.raw_string("a question or ]")?;
+        let raw = self.take_raw_string("a question or ]")?;
         let vacant = match self.questions.entry(raw.as_str()) {
             Occupied(cached) => return Ok(*cached.get()),
             Vacant(vacant) => vacant,
@@ -186,12 +198,12 @@ impl<'t> Reader<'t> {
     }
 
     /// Consumes a bare or quoted string, and decodes it. `expected` describes the string for the error.
-    fn string(&mut self, expected: &'static str) -> Result<Cow<'t, str>, LineError> {
-        decode_string(self.raw_string(expected)?)
+    fn parse_string(&mut self, expected: &'static str) -> Result<Cow<'t, str>, LineError> {
+        decode_string(self.take_raw_string(expected)?)
     }
 
     /// Consumes a bare or quoted string without decoding it.
-    fn raw_string(&mut self, expected: &'static str) -> Result<Raw<'t>, LineError> {
+    fn take_raw_string(&mut self, expected: &'static str) -> Result<Raw<'t>, LineError> {
         if !matches!(self.peek(), TokenKind::Atom | TokenKind::BasicString | TokenKind::LiteralString) {
             return Err(LineError::Expected(expected));
         }
@@ -201,8 +213,8 @@ impl<'t> Reader<'t> {
         Ok(raw)
     }
 
-    /// Skips empty lines, and returns whether another key follows before the next table.
-    fn has_key(&mut self) -> bool {
+    /// Skips empty lines, and returns whether a TOML key follows, rather than a table header or the end.
+    fn skip_to_next_key(&mut self) -> bool {
         !matches!(self.peek_past_newlines(), TokenKind::LeftSquareBracket | TokenKind::Eof)
     }
 
@@ -219,6 +231,7 @@ impl<'t> Reader<'t> {
         is_next
     }
 
+    /// Like [`Self::peek`], but also skips and counts line breaks.
     fn peek_past_newlines(&mut self) -> TokenKind {
         while self.accept(TokenKind::Newline) {
             self.line += 1;
@@ -234,7 +247,7 @@ impl<'t> Reader<'t> {
         self.token.kind()
     }
 
-    /// Moves to the next token. At the end of the file, the token stays `Eof`.
+    /// Moves to the next token. At the end of the file, the token remains `Eof`.
     fn advance(&mut self) {
         self.token = self.tokens.next().unwrap_or(self.token);
     }
@@ -252,15 +265,16 @@ fn sort_table(table: &mut Vec<Entry>) -> Result<(), FileError> {
     Ok(())
 }
 
-/// Reads a file, but at most one byte more than [`MAX_FILE`], which suffices to detect that it's too large.
+/// Reads a file, but at most [`MAX_FILE_SIZE`] bytes plus one. The extra byte lets [`decode_file`] detect a
+/// file that is too large.
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {
-    // Opening a pipe could block the application forever.
+    // Only a regular file is opened, because opening a pipe could block the application forever.
     let metadata = fs::metadata(path)?;
     if !metadata.is_file() {
         return Err(io::Error::other("it isn't a regular file"));
     }
 
-    let limit = MAX_FILE as u64 + 1;
+    let limit = MAX_FILE_SIZE as u64 + 1;
     let mut content = Vec::with_capacity(metadata.len().min(limit) as usize);
     File::open(path)?.take(limit).read_to_end(&mut content)?;
     Ok(content)
@@ -268,7 +282,7 @@ fn read_file(path: &Path) -> io::Result<Vec<u8>> {
 
 /// Converts the content of a file to text, without a copy if it's plain ASCII.
 fn decode_file(content: &[u8]) -> Result<Cow<'_, str>, FileError> {
-    if content.len() > MAX_FILE {
+    if content.len() > MAX_FILE_SIZE {
         return Err(FileError::TooLarge);
     }
 
@@ -279,8 +293,8 @@ fn decode_file(content: &[u8]) -> Result<Cow<'_, str>, FileError> {
         return Ok(text.into());
     }
 
-    // Lines that were copied from a web page can contain no-break spaces.
     let text = strongroom_text::decode(content).map_err(FileError::NotText)?;
+    // Lines copied from a web page can contain no-break spaces, which TOML doesn't treat as white space.
     Ok(text.replace('\u{a0}', " ").into())
 }
 
@@ -296,14 +310,15 @@ fn decode_string(raw: Raw<'_>) -> Result<Cow<'_, str>, LineError> {
     }
 }
 
-/// Calls `parse`, and also accepts constants in the spelling of other tools, such as `sha256-rsa-pkcs`.
+/// Calls `parse`. If that fails, retries in uppercase with underscores, because other tools spell constants
+/// like `sha256-rsa-pkcs`.
 fn parse_leniently<T>(text: &str, parse: fn(&str) -> Option<T>) -> Option<T> {
     parse(text).or_else(|| parse(&text.to_ascii_uppercase().replace('-', "_")))
 }
 
-/// Returns the error for a subject that can't be parsed. A subject such as `generate ec` gets a specific
-/// hint.
-fn unknown_subject(name: &str) -> LineError {
+/// Returns the error for a subject that can't be parsed. If only the key's class is missing, as in
+/// `generate ec`, the error says so.
+fn subject_error(name: &str) -> LineError {
     if Subject::parse(&format!("{name}-private")).is_some() {
         LineError::MissingKeyClass(name.to_owned())
     } else {

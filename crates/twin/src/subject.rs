@@ -1,4 +1,5 @@
-//! The subjects of questions. Each subject is one table in a twin file.
+//! The subjects about which `strongroom probe` asks a device its [`Question`]s. Each subject is one table in
+//! the resulting twin file.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -62,6 +63,8 @@ impl Subject {
             ["mechanisms"] => Some(Self::Mechanisms),
             [name] => Function::named(name).filter(|function| involves_slot(*function)).map(Self::Function),
             ["size", "generate", kind] => {
+                // A key pair may be named without a suffix, as in `rsa`. Every spelling selects the public
+                // key.
                 let kind = Kind::parse(kind).or_else(|| Kind::parse(&format!("{kind}-public")))?;
                 Some(Self::Size(Origin::Generate, kind.generated()[0]))
             }
@@ -71,6 +74,7 @@ impl Subject {
             ["secret", rest @ ..] => Self::parse_object(rest, Self::Secret),
             ["set", kind] => Kind::parse(kind).map(Self::Set),
             ["copy", kind] => Kind::parse(kind).map(Self::Copy),
+            // `unwrap AES_GCM` is the use of a mechanism, whereas `unwrap aes` is a template.
             [operation, name] if Kind::parse(name).is_none() => {
                 Some(Self::Use(Operation::parse(operation)?, names::parse_mechanism(name)?))
             }
@@ -89,7 +93,7 @@ impl Subject {
     }
 
     /// Returns the corresponding subject for all objects, if this subject applies only to token objects.
-    pub(crate) fn general(self) -> Option<Self> {
+    pub(crate) fn for_all_objects(self) -> Option<Self> {
         match self {
             Self::Template(Storage::Token, origin, kind) => Some(Self::Template(Storage::Any, origin, kind)),
             Self::Default(Storage::Token, origin, kind) => Some(Self::Default(Storage::Any, origin, kind)),
@@ -137,7 +141,7 @@ impl Subject {
             _ => match answer {
                 Answer::Ok | Answer::Rejected(_) => true,
                 Answer::Ignored => matches!(question, Question::Flag(..) | Question::Attribute(_)),
-                Answer::Later(_) => matches!(self, Self::Use(..)),
+                Answer::RejectedAfterInit(_) => matches!(self, Self::Use(..)),
                 Answer::Mechanism(_) => matches!(question, Question::Mechanism(_)),
                 _ => false,
             },
@@ -188,7 +192,8 @@ impl fmt::Display for Subject {
     }
 }
 
-/// Returns whether a function concerns a slot. A twin belongs to a slot, so it can't affect other functions.
+/// Returns whether a function concerns a slot. A twin imitates the device in one slot, so it can't affect the
+/// functions of the whole module.
 fn involves_slot(function: Function) -> bool {
     function.scope() != Scope::Module || function == Function::C_WaitForSlotEvent
 }
@@ -214,7 +219,7 @@ fn is_about_operation(question: Question) -> bool {
     }
 }
 
-/// Returns whether a question applies to any template, whether it creates, changes or copies an object.
+/// Returns whether a question can apply to every template: for creating, changing or copying an object.
 fn is_about_template(question: Question) -> bool {
     match question {
         Question::PLAIN | Question::Flag(..) => true,
@@ -241,6 +246,7 @@ fn is_about_protection(question: Question) -> bool {
     question == Question::protection(first.value, second.value)
 }
 
+/// Returns whether `answer` is a possible result of reading `attribute`.
 fn can_describe_default(attribute: AttributeType, answer: &Answer) -> bool {
     match answer {
         Answer::Bool(_) => attribute.shape() == Some(Shape::Bool),

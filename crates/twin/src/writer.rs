@@ -1,6 +1,6 @@
-//! Writes a twin file.
+//! Writes a device's answers as a twin file. `reader.rs` shows the layout.
 //!
-//! Equal answers always produce equal text, so a diff of two files shows only changes in behavior.
+//! The same answers always produce the same text, so a diff of two files shows only differences in behavior.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,15 +18,15 @@ impl fmt::Display for Answers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{HEADER}")?;
 
-        // The file declares the oldest format that has all its questions, so that older modules can read as
-        // many files as possible.
+        // The file declares the oldest format that can express all its questions, so that older versions of
+        // Strongroom can read as many files as possible.
         let format = self.iter().map(|(_, question, _)| question.format()).max();
         writeln!(f, "format = {}", format.unwrap_or(1))?;
         if let Some(run_id) = self.unfinished {
             writeln!(f, "unfinished = \"{run_id:08x}\"")?;
         }
 
-        for (subject, table) in self.sorted() {
+        for (subject, table) in self.sorted_tables() {
             writeln!(f, "\n[{}]", toml_key(subject.to_string()))?;
             for (answer, questions) in group_by_answer(table) {
                 write_list(f, answer, &questions)?;
@@ -36,7 +36,7 @@ impl fmt::Display for Answers {
     }
 }
 
-/// Maps the text of each answer in a table to its questions, in quotes.
+/// Groups a table's questions by their answer. Both are converted to text, and the questions are quoted.
 fn group_by_answer(table: &[Entry]) -> BTreeMap<String, Vec<String>> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for entry in table {
@@ -61,7 +61,7 @@ fn write_list(f: &mut fmt::Formatter<'_>, answer: String, questions: &[String]) 
     writeln!(f, "{line}]")
 }
 
-/// Puts text in quotes if it can't be a bare TOML key.
+/// Quotes text that contains a space or a dot, which a bare TOML key can't contain.
 fn toml_key(text: String) -> String {
     if text.contains([' ', '.']) { format!("\"{text}\"") } else { text }
 }

@@ -1,7 +1,7 @@
-//! Calls that are made without an active operation or a valid object.
+//! Deliberately invalid PKCS#11 calls, which are made without an active operation or a valid object.
 //!
 //! These calls change nothing on the device. They reveal whether the module implements a function, and which
-//! code it returns for the mistake.
+//! code it returns for such a mistake.
 
 use std::ptr::null_mut;
 
@@ -20,10 +20,10 @@ pub(crate) type FunctionCall = (Function, fn(&Session<'_>) -> CkResult<()>);
 /// may have reused it for another application's new key.
 const NO_OBJECT: CK_ULONG = CK_INVALID_HANDLE;
 /// The length in bytes of every buffer that these calls pass.
-const LEN: CK_ULONG = 32;
+const BUFFER_LEN: CK_ULONG = 32;
 
-/// Builds a list of [`FunctionCall`]s. Their arguments can use the session's handle and an [`Arena`], under
-/// the two names between the bars.
+/// Builds a list of [`FunctionCall`]s. The arguments of each call can use the two names between the bars,
+/// which stand for the session's handle and an [`Arena`] that owns the call's buffers.
 macro_rules! calls {
     (|$session:ident, $arena:ident| $($function:ident $arguments:tt;)*) => {
         &[$((Function::$function, |session| {
@@ -36,21 +36,21 @@ macro_rules! calls {
     };
 }
 
-/// Calls of functions that continue an operation, although none is active.
+/// Calls that continue an operation or a search, although none is active.
 pub(crate) const NEEDING_AN_OPERATION: &[FunctionCall] = calls! { |session, arena|
-    C_Sign(session, arena.buffer(), LEN, arena.buffer(), arena.number());
-    C_Encrypt(session, arena.buffer(), LEN, arena.buffer(), arena.number());
-    C_Decrypt(session, arena.buffer(), LEN, arena.buffer(), arena.number());
-    C_Digest(session, arena.buffer(), LEN, arena.buffer(), arena.number());
-    C_DigestEncryptUpdate(session, arena.buffer(), LEN, arena.buffer(), arena.number());
-    C_DecryptDigestUpdate(session, arena.buffer(), LEN, arena.buffer(), arena.number());
-    C_SignEncryptUpdate(session, arena.buffer(), LEN, arena.buffer(), arena.number());
-    C_DecryptVerifyUpdate(session, arena.buffer(), LEN, arena.buffer(), arena.number());
+    C_Sign(session, arena.buffer(), BUFFER_LEN, arena.buffer(), arena.number());
+    C_Encrypt(session, arena.buffer(), BUFFER_LEN, arena.buffer(), arena.number());
+    C_Decrypt(session, arena.buffer(), BUFFER_LEN, arena.buffer(), arena.number());
+    C_Digest(session, arena.buffer(), BUFFER_LEN, arena.buffer(), arena.number());
+    C_DigestEncryptUpdate(session, arena.buffer(), BUFFER_LEN, arena.buffer(), arena.number());
+    C_DecryptDigestUpdate(session, arena.buffer(), BUFFER_LEN, arena.buffer(), arena.number());
+    C_SignEncryptUpdate(session, arena.buffer(), BUFFER_LEN, arena.buffer(), arena.number());
+    C_DecryptVerifyUpdate(session, arena.buffer(), BUFFER_LEN, arena.buffer(), arena.number());
     C_FindObjects(session, arena.number(), 1, arena.number());
     C_FindObjectsFinal(session);
 };
 
-/// Calls of functions that read an object, with an invalid handle.
+/// Calls that read an object through an invalid handle.
 pub(crate) const NEEDING_AN_OBJECT: &[FunctionCall] = calls! { |session, arena|
     C_GetAttributeValue(session, NO_OBJECT, arena.attribute(), 1);
     C_GetObjectSize(session, NO_OBJECT, arena.number());
@@ -65,34 +65,36 @@ pub(crate) const OPTIONAL: &[FunctionCall] = calls! { |session, arena|
     C_MessageDecryptInit(session, arena.plain(M::AES_GCM), NO_OBJECT);
     C_MessageSignInit(session, arena.plain(M::ECDSA), NO_OBJECT);
     C_MessageVerifyInit(session, arena.plain(M::ECDSA), NO_OBJECT);
-    C_VerifySignatureInit(session, arena.plain(M::ECDSA), NO_OBJECT, arena.buffer(), LEN);
+    C_VerifySignatureInit(session, arena.plain(M::ECDSA), NO_OBJECT, arena.buffer(), BUFFER_LEN);
     C_GetSessionValidationFlags(session, CKS_LAST_VALIDATION_OK, arena.number());
     C_EncapsulateKey(
         session, arena.plain(M::ML_KEM), NO_OBJECT, arena.attribute(), 1, arena.buffer(), arena.number(),
         arena.number()
     );
     C_DecapsulateKey(
-        session, arena.plain(M::ML_KEM), NO_OBJECT, arena.attribute(), 1, arena.buffer(), LEN, arena.number()
+        session, arena.plain(M::ML_KEM), NO_OBJECT, arena.attribute(), 1, arena.buffer(), BUFFER_LEN,
+        arena.number()
     );
     C_WrapKeyAuthenticated(
-        session, arena.plain(M::AES_GCM), NO_OBJECT, NO_OBJECT, arena.buffer(), LEN, arena.buffer(),
+        session, arena.plain(M::AES_GCM), NO_OBJECT, NO_OBJECT, arena.buffer(), BUFFER_LEN, arena.buffer(),
         arena.number()
     );
     C_UnwrapKeyAuthenticated(
-        session, arena.plain(M::AES_GCM), NO_OBJECT, arena.buffer(), LEN, arena.attribute(), 1,
-        arena.buffer(), LEN, arena.number()
+        session, arena.plain(M::AES_GCM), NO_OBJECT, arena.buffer(), BUFFER_LEN, arena.attribute(), 1,
+        arena.buffer(), BUFFER_LEN, arena.number()
     );
 };
 
 impl Arena {
-    /// Allocates a buffer of [`LEN`] zero bytes.
+    /// Allocates a buffer of [`BUFFER_LEN`] zero bytes.
     fn buffer(&mut self) -> *mut u8 {
-        self.bytes(&[0; LEN as usize])
+        self.bytes(&[0; BUFFER_LEN as usize])
     }
 
-    /// Allocates a `CK_ULONG` for an output length or handle. Its initial value is [`LEN`].
+    /// Allocates a `CK_ULONG` for an output length or handle. It starts as [`BUFFER_LEN`], so that as a
+    /// length it matches [`Self::buffer`].
     fn number(&mut self) -> *mut CK_ULONG {
-        self.array(vec![LEN])
+        self.array(vec![BUFFER_LEN])
     }
 
     /// Allocates a template with one attribute.

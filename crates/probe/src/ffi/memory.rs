@@ -1,10 +1,11 @@
-//! Converts templates and mechanisms to the C structures that a module expects.
+//! Converts templates and mechanisms to the C structures that a PKCS#11 module expects.
 
 use std::any::Any;
 use std::ffi::c_void;
 use std::ptr::null_mut;
 
 use cryptoki_sys::*;
+use strongroom_model::algorithm_sizes::AES_BLOCK;
 use strongroom_model::{AgreementKdf, Attributes, Hash, Mechanism, MechanismType, Params, Value};
 use strongroom_twin::digest_mechanism;
 
@@ -38,9 +39,9 @@ struct ShortGcmParams {
 /// through it.
 #[derive(Default)]
 pub(super) struct Arena {
-    blocks: Vec<Box<dyn Any>>,
-    /// The index of the block that holds the IV of AES-GCM, if any.
-    iv_block: Option<usize>,
+    allocations: Vec<Box<dyn Any>>,
+    /// The index of the allocation that holds the AES-GCM IV, if any.
+    iv_allocation: Option<usize>,
 }
 
 /// The address of a C value, and its size in bytes.
@@ -56,7 +57,8 @@ impl Arena {
     /// Moves `values` into the arena, and returns the address of the first.
     pub(super) fn array<T: 'static>(&mut self, mut values: Vec<T>) -> *mut T {
         let start = values.as_mut_ptr();
-        self.blocks.push(Box::new(values));
+        // Moving a `Vec` doesn't move its elements, so `start` remains valid.
+        self.allocations.push(Box::new(values));
         start
     }
 
@@ -67,7 +69,7 @@ impl Arena {
 
     /// Allocates the `CK_ATTRIBUTE` array for a template.
     pub(super) fn template(&mut self, template: &Attributes) -> *mut CK_ATTRIBUTE {
-        // Even an empty template gets a real allocation, so that its pointer doesn't dangle.
+        // Even an empty template is backed by an allocation, so that the module gets no dangling pointer.
         let mut attributes = Vec::with_capacity(template.len().max(1));
 
         for (attribute, value) in template.iter() {
@@ -99,10 +101,10 @@ impl Arena {
 
     /// Copies the IV of AES-GCM back into `parameters`, because the device may have generated a new one.
     pub(super) fn read_iv(&self, parameters: &mut Parameters) {
-        if let Some(index) = self.iv_block
+        if let Some(index) = self.iv_allocation
             && let Params::Gcm { iv, .. } = &mut parameters.mechanism.params
         {
-            let buffer = self.blocks[index].downcast_ref::<Vec<u8>>().expect("an IV has bytes");
+            let buffer = self.allocations[index].downcast_ref::<Vec<u8>>().expect("an IV has bytes");
             *iv = buffer[..iv.len()].into();
         }
     }
@@ -128,7 +130,8 @@ impl Arena {
 
         match &mechanism.params {
             Params::None => (null_mut(), 0),
-            // Diffie-Hellman takes the peer's value directly, and the other derivations take a structure.
+            // These derivations wrap their data in a structure. Diffie-Hellman doesn't, so the next arm
+            // passes its data directly.
             Params::Data(data) if mechanism.kind != MechanismType::DH_PKCS_DERIVE => {
                 let (data, length) = self.bytes_or_null(data);
                 self.structure(CK_KEY_DERIVATION_STRING_DATA { pData: data, ulLen: length })
@@ -175,16 +178,17 @@ impl Arena {
     }
 
     fn gcm_params(&mut self, iv: &[u8], aad: &[u8], tag_bits: u8, omits_iv_bits: bool) -> RawValue {
-        // A device that generates the IV may write a whole block, so the buffer has 16 spare bytes.
-        self.iv_block = Some(self.blocks.len());
+        // A device that generates the IV may write a whole block, so the buffer has a spare block.
+        self.iv_allocation = Some(self.allocations.len());
         let iv_length = iv.len() as CK_ULONG;
-        let iv = self.array([iv, &[0; 16]].concat());
+        let iv = self.array([iv, &[0; AES_BLOCK]].concat());
 
         let (aad, aad_length) = self.bytes_or_null(aad);
         let tag_bits = tag_bits.into();
 
         if omits_iv_bits {
-            // A module that ignores `ulParameterLen` reads past the short structure, so zeros follow it.
+            // A module that ignores `ulParameterLen` reads past the short structure. A second, zeroed
+            // structure keeps that read inside the allocation.
             let params = ShortGcmParams { iv, iv_length, aad, aad_length, tag_bits };
             let padded = self.array(vec![params, ShortGcmParams::default()]);
             return (padded.cast(), size_of::<ShortGcmParams>());
@@ -228,12 +232,14 @@ impl Arena {
         (pointer, bytes.len() as CK_ULONG)
     }
 
+    /// Moves one value into the arena, and returns its address and size.
     fn structure<T: 'static>(&mut self, value: T) -> RawValue {
         (self.array(vec![value]).cast(), size_of::<T>())
     }
 }
 
-/// Returns the `CKG_*` or `CKD_*` constant that `decode` maps to `value`. All such constants are below 32.
+/// Inverts `decode`: returns the `CKG_*` or `CKD_*` constant that it maps to `value`. All such constants are
+/// below 32, so this simply tries each number.
 fn find_constant<T: PartialEq + Copy>(value: T, decode: fn(u64) -> Option<T>) -> CK_ULONG {
     (0..32)
         .find(|number| decode(*number) == Some(value))

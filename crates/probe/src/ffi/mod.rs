@@ -4,7 +4,8 @@
 //! safe binding would prevent. Nothing here calls `C_InitToken`, `C_InitPIN` or `C_SetPIN`, or logs in as the
 //! security officer.
 
-/// Calls a function of a [`Module`] under the watchdog, and converts its return code to a [`CkResult`].
+/// Calls a function of a [`Module`], and converts its return code to a [`CkResult`]. The watchdog observes
+/// the call to detect a hang. A function that the module lacks counts as `CKR_FUNCTION_NOT_SUPPORTED`.
 ///
 /// Every pointer argument must be valid as PKCS#11 requires. The macro is private to this directory so that
 /// all its uses can be audited here.
@@ -51,7 +52,7 @@ pub(crate) type CkResult<T> = Result<T, ReturnCode>;
 /// The maximum number of slots or mechanisms that the probe reads, whatever count the module reports.
 const MAX_LIST_LEN: CK_ULONG = 4096;
 
-/// A loaded module. It's never unloaded, because it may have started threads.
+/// A loaded module. It's never unloaded, because threads that it has started may still be running its code.
 pub(crate) struct Module {
     /// The module's functions. Those that are newer than the module's version of PKCS#11 are `None`.
     functions: CK_FUNCTION_LIST_3_2,
@@ -64,10 +65,18 @@ pub(crate) struct Token<'m> {
     slot: CK_SLOT_ID,
 }
 
+/// The notification callback to pass to `C_OpenSession`.
+#[derive(Clone, Copy)]
+pub(crate) enum Callback {
+    None,
+    /// A callback that ignores all notifications.
+    NoOp,
+}
+
 impl Module {
     /// Loads the library at `path`, and copies its newest function list.
     pub(crate) fn load(path: &OsStr) -> Result<Self, ProbeError> {
-        // For a library of another architecture, the loader would misleadingly report a missing file.
+        // The architecture is checked first, because the loader would report a mismatch as a missing file.
         if is_for_other_architecture(path) {
             return Err(ProbeError::Architecture);
         }
@@ -96,7 +105,8 @@ impl Module {
     pub(crate) fn initialize(&self, init_args: Option<&str>) -> CkResult<()> {
         let Some(init_args) = init_args else { return call!(self, C_Initialize(null_mut())) };
 
-        // NSS's version of the structure has one more pointer. The second element provides zeros for it.
+        // NSS's version of the structure has one more pointer at its end. A second, zeroed array element
+        // makes that pointer null.
         let mut arguments = [CK_C_INITIALIZE_ARGS::default(); 2];
         arguments[0].flags = CKF_OS_LOCKING_OK;
         arguments[0].pReserved = format!("{init_args}\0").leak().as_mut_ptr().cast();
@@ -150,21 +160,26 @@ impl<'m> Token<'m> {
 
     /// Opens a read-write session.
     pub(crate) fn open(self) -> CkResult<Session<'m>> {
-        self.open_with(CKF_SERIAL_SESSION | CKF_RW_SESSION, false)
+        self.open_with(CKF_SERIAL_SESSION | CKF_RW_SESSION, Callback::None)
     }
 
-    /// Opens a session with these flags, and optionally with a callback that ignores all notifications.
-    pub(crate) fn open_with(self, flags: CK_FLAGS, has_callback: bool) -> CkResult<Session<'m>> {
+    pub(crate) fn open_read_only(self) -> CkResult<Session<'m>> {
+        self.open_with(CKF_SERIAL_SESSION, Callback::None)
+    }
+
+    pub(crate) fn open_with(self, flags: CK_FLAGS, callback: Callback) -> CkResult<Session<'m>> {
         extern "C" fn ignore(_: CK_SESSION_HANDLE, _: CK_NOTIFICATION, _: *mut c_void) -> CK_RV {
             CKR_OK
         }
 
-        // The module only passes `application` back to the callback, which doesn't dereference it.
-        let callback: CK_NOTIFY = if has_callback { Some(ignore) } else { None };
-        let application = if has_callback { ptr::dangling_mut() } else { null_mut() };
+        // A dangling `application` is safe: the module only passes it back to `ignore`, which doesn't use it.
+        let (notify, application): (CK_NOTIFY, *mut c_void) = match callback {
+            Callback::None => (None, null_mut()),
+            Callback::NoOp => (Some(ignore), ptr::dangling_mut()),
+        };
 
         let handle = read_value(|handle| {
-            call!(self.module, C_OpenSession(self.slot, flags, application, callback, handle))
+            call!(self.module, C_OpenSession(self.slot, flags, application, notify, handle))
         })?;
         Ok(Session { module: self.module, handle })
     }
@@ -197,6 +212,7 @@ unsafe fn function_list(library: &Library) -> Option<(*const u8, usize)> {
         }
     }
 
+    // A module without a 3.x interface has only the function list of PKCS#11 2.x.
     let mut list = null_mut();
     // SAFETY: the caller guarantees that this symbol is PKCS#11's `C_GetFunctionList`, which only writes one
     // pointer to `list`.
@@ -210,7 +226,7 @@ unsafe fn function_list(library: &Library) -> Option<(*const u8, usize)> {
     Some((list.cast_const().cast(), size_of::<CK_FUNCTION_LIST>()))
 }
 
-/// Returns whether a library is known to be built for another architecture than this program.
+/// Returns whether a library is known to be built for a different architecture than this program.
 fn is_for_other_architecture(library: &OsStr) -> bool {
     let Some(library_architecture) = read_architecture(library) else { return false };
     let Ok(program) = env::current_exe() else { return false };
@@ -224,8 +240,7 @@ fn read_architecture(path: &OsStr) -> Option<[u8; 4]> {
     let mut header = [0; 64];
     file.read_exact(&mut header[..20]).ok()?;
 
-    // An ELF header has the word size in byte 4, the byte order in byte 5, and the machine in bytes 18 and
-    // 19.
+    // In an ELF header, byte 4 is the word size, byte 5 the byte order, and bytes 18 and 19 the machine type.
     if header.starts_with(b"\x7fELF") {
         return Some([header[4], header[5], header[18], header[19]]);
     }
@@ -238,7 +253,7 @@ fn read_architecture(path: &OsStr) -> Option<[u8; 4]> {
     let pe_offset = u32::from_le_bytes(*header.last_chunk()?);
     file.seek(SeekFrom::Start(pe_offset.into())).ok()?;
 
-    // The machine follows the PE signature.
+    // The PE header starts with a four-byte signature, followed by two bytes with the machine type.
     file.read_exact(&mut header[..6]).ok()?;
     if !header.starts_with(b"PE\0\0") {
         return None;
@@ -271,7 +286,7 @@ fn read_array<T: Default + Clone>(
     Ok(buffer)
 }
 
-/// Reads a list of slots or mechanisms. It queries the length first, because some modules look for their
+/// Reads a list of slots or mechanisms. The length is queried first, because some modules scan for their
 /// tokens only during that query.
 fn read_list(call: impl Fn(*mut CK_ULONG, *mut CK_ULONG) -> CkResult<()>) -> CkResult<Vec<CK_ULONG>> {
     let count = read_value(|count| call(null_mut(), count))?;

@@ -1,5 +1,5 @@
-//! Conversions between the module's `CK_ULONG`, which has 32 bits on Windows, and the 64-bit numbers of a
-//! twin file.
+//! Conversions between a PKCS#11 module's `CK_ULONG`, which has only 32 bits on Windows, and the 64-bit
+//! numbers that the probe records.
 
 #![allow(
     clippy::useless_conversion,
@@ -15,13 +15,13 @@ pub(crate) fn widen(number: CK_ULONG) -> u64 {
     number.into()
 }
 
-/// Converts a number that may be `CK_UNAVAILABLE_INFORMATION` to 64 bits. That constant has all bits set at
-/// either width, so that a twin file means the same on every system.
+/// Like [`widen`], but converts `CK_UNAVAILABLE_INFORMATION` (all bits set) to its 64-bit form, so that the
+/// recorded number is the same on every system.
 pub(crate) fn widen_value(number: CK_ULONG) -> u64 {
     if number == CK_UNAVAILABLE_INFORMATION { ck::CK_UNAVAILABLE_INFORMATION } else { widen(number) }
 }
 
-/// Converts a number to the module's `CK_ULONG`.
+/// Converts a number to the module's `CK_ULONG`. This is the inverse of [`widen_value`].
 ///
 /// # Panics
 ///

@@ -13,11 +13,11 @@ use strongroom_twin::Operation;
 use super::memory::Arena;
 use super::{CkResult, Module, Parameters, narrow, read_array, read_value, widen, widen_value};
 
-/// How many bytes an output buffer has beyond the length of the input. The longest signatures of SLH-DSA fit.
+/// The size of an output buffer, in addition to the length of the input. The longest SLH-DSA signature fits.
 const OUTPUT_CAPACITY: usize = 50_000;
-/// The maximum number of bytes that are read of an attribute's value, whatever length the module reports.
+/// The maximum number of bytes to read from an attribute, whatever length the module reports.
 const MAX_ATTRIBUTE_LEN: usize = 50_000;
-/// The size of the buffer for a label, an ID or a flag.
+/// The size of the buffer for a label, an ID or a flag, in bytes.
 const SHORT_ATTRIBUTE_LEN: usize = 256;
 /// The number of handles that each `C_FindObjects` call requests.
 const SEARCH_BATCH_SIZE: usize = 256;
@@ -69,6 +69,7 @@ pub(crate) struct Input<'a> {
 impl Session<'_> {
     /// Logs the user in. With an empty PIN, the device uses its PIN pad.
     pub(crate) fn login(&self, pin: &[u8]) -> CkResult<()> {
+        // The NUL isn't part of the PIN's length. It protects a module that reads the PIN as a C string.
         let mut terminated_pin = Blob::from(pin);
         terminated_pin.extend(&[0]);
 
@@ -109,8 +110,8 @@ impl Session<'_> {
         }
     }
 
-    /// Reads an attribute. A `CK_ULONG` is returned as 8 bytes on every system. For a nested template, the
-    /// result has the right length but contains only zeros.
+    /// Reads an attribute. A `CK_ULONG` is returned as 8 bytes on every system. For a nested template, only
+    /// the length is queried, and the result is that many zeros.
     pub(crate) fn get(&self, object: u64, attribute: AttributeType) -> CkResult<Vec<u8>> {
         let reported_len = self.read_attribute(object, attribute, None)?;
         let mut value = vec![0; reported_len.min(MAX_ATTRIBUTE_LEN)];
@@ -315,13 +316,15 @@ impl Session<'_> {
         }
 
         call!(self.module, C_GetAttributeValue(self.handle, narrow(object), &raw mut entry, 1))?;
+        // The module may mark an attribute as unavailable without returning an error.
         if entry.ulValueLen == CK_UNAVAILABLE_INFORMATION {
             return Err(ReturnCode::ATTRIBUTE_TYPE_INVALID);
         }
         Ok(entry.ulValueLen as usize)
     }
 
-    /// Calls `C_FindObjectsInit` with a template that stays valid as long as `arena`.
+    /// Calls `C_FindObjectsInit`. The C template is allocated in `arena`, so the caller decides how long it
+    /// remains valid.
     fn start_search_in(&self, arena: &mut Arena, template: &Attributes) -> CkResult<()> {
         let attributes = arena.template(template);
         call!(self.module, C_FindObjectsInit(self.handle, attributes, template.len() as CK_ULONG))

@@ -1,4 +1,6 @@
-//! Questions about `C_SetAttributeValue` and `C_CopyObject`.
+//! Asks which attributes a device lets `C_SetAttributeValue` and `C_CopyObject` change.
+//!
+//! Each question creates a new object from a [`Recipe`], tries one change, and reads the attribute back.
 
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, ReturnCode, Value};
 use strongroom_twin::{Answer, Keyword, Kind, Origin, Question, Storage, Subject};
@@ -18,8 +20,8 @@ struct ChangeQuestions {
     recipe: Recipe,
     /// The attributes and values to try.
     values: Vec<(A, Value)>,
-    /// The new value for a label or an ID. It's one of the run's labels, so the cleanup still finds the
-    /// object.
+    /// The new value for a label or an ID. It's one of the run's labels, so that the cleanup still finds the
+    /// changed object.
     spare_label: Value,
 }
 
@@ -42,7 +44,8 @@ impl ChangeQuestions {
     /// Asks about changes or about copies. `permission` is the flag that allows the function on an object.
     fn ask(&self, prober: &mut Prober<'_>, subject: Subject, permission: A) {
         let is_supported = prober.ask(subject, Keyword::Plain, |prober| {
-            // Any other error concerns only the label, and shows that the function exists.
+            // This only asks whether the function exists. Any error but `CKR_FUNCTION_NOT_SUPPORTED` shows
+            // that it does.
             let answer = try_change(prober, subject, &self.recipe, A::LABEL, &self.spare_label)?;
             Some(if answer.code() == Some(ReturnCode::FUNCTION_NOT_SUPPORTED) { answer } else { Answer::Ok })
         });
@@ -57,6 +60,8 @@ impl ChangeQuestions {
             });
         }
 
+        // Ask which code the device returns if the object forbids the function. `ignored` isn't a valid
+        // answer to this question, so it's discarded.
         prober.ask(subject, Keyword::Prohibited, |prober| {
             let locked = self.recipe_with_flag(prober, permission, false)?;
             let answer = try_change(prober, subject, &locked, A::LABEL, &self.spare_label);
@@ -77,6 +82,8 @@ impl ChangeQuestions {
             Value::Bool(value) => self.recipe_with_flag(prober, attribute, !value),
             _ => None,
         };
+        // Changing `CKA_TOKEN` is tried only if the probe can safely create an object with the opposite
+        // value.
         if attribute == A::TOKEN && opposite.is_none() {
             return None;
         }

@@ -1,6 +1,6 @@
-//! The mechanisms that the probe tries, and their baseline parameters.
+//! The mechanisms that the probe tries, and their *baselines*: the most common parameters of each.
 //!
-//! For any other mechanism, a twin relies on the device's list of mechanisms.
+//! The probe doesn't use any other mechanism. It only records what the device's list of mechanisms says.
 
 use strongroom_model::{
     AgreementKdf, Algorithm, AttributeType, Blob, Hash, KeyType, Mechanism, MechanismType as M, Params,
@@ -65,8 +65,8 @@ pub(super) static FAMILIES: &[Family] = families! {
     "ML-KEM", Some(KeyType::MlKem), &[Encapsulate, Decapsulate] => ML_KEM;
 };
 
-/// Returns the size or curve that the keys for operations must have. The size is fixed only where the data or
-/// the peer's key depends on it.
+/// Returns the size or curve of the keys with which operations are tried. It's `None` if any size will do,
+/// because neither the data nor a peer's key depends on it.
 pub(super) fn key_size(key_type: KeyType) -> Option<Question> {
     match key_type {
         KeyType::Rsa | KeyType::Dh => Some(Question::Size(MODULUS_LEN as u64 * 8)),
@@ -77,7 +77,7 @@ pub(super) fn key_size(key_type: KeyType) -> Option<Question> {
 }
 
 impl Family {
-    /// Returns the most common ways to use a mechanism. The device supports the mechanism if any of them
+    /// Returns a trial for each baseline of a mechanism. The device supports the mechanism if any trial
     /// works.
     pub(super) fn baselines(&self, kind: M, material: &mut Material) -> Vec<Trial> {
         baseline_params(kind, material)
@@ -145,7 +145,7 @@ fn plain_params(mechanism: M, material: &mut Material) -> Params {
     }
 }
 
-/// Returns a length of data in bytes that is valid for a mechanism with these parameters.
+/// Returns a valid input length in bytes for a mechanism with these parameters.
 fn baseline_data_len(mechanism: M, params: &Params) -> usize {
     if let Params::Pss { hash, .. } = params {
         return hash.len();
@@ -154,7 +154,8 @@ fn baseline_data_len(mechanism: M, params: &Params) -> usize {
     match mechanism {
         M::ECDH1_DERIVE => 0,
         M::RSA_X_509 => MODULUS_LEN,
-        M::DSA => 20,
+        M::DSA => Hash::Sha1.len(),
+        // This is both the length of a common digest and a whole number of cipher blocks.
         _ => 32,
     }
 }

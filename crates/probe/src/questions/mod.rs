@@ -1,8 +1,10 @@
-//! The catalog of questions.
+//! The catalog of questions that the probe asks a device.
 //!
-//! A question belongs here only if a twin can recognize it in an application's call. No question may misuse
-//! the device, so there are no vendor-defined values, no oversized input for raw RSA, and no attempts to
-//! exhaust sessions or memory.
+//! The answers let a twin, which is a cluster that imitates the device, respond in the same way. A question
+//! therefore belongs here only if a twin can recognize it in an application's call.
+//!
+//! No question may misuse the device, so there are no vendor-defined values, no oversized input for raw RSA,
+//! and no attempts to exhaust sessions or memory.
 
 mod changes;
 mod mechanisms;
@@ -37,7 +39,7 @@ pub(crate) enum Group {
 
 impl Group {
     /// Returns the groups in the order in which they are asked. Later groups build on the answers of earlier
-    /// groups.
+    /// groups. A `quick` probe omits the questions about changing and copying objects.
     pub(crate) fn all(quick: bool) -> Vec<Self> {
         use KeyType::{Aes, Ec, GenericSecret, Rsa};
         use ObjectClass::{Certificate, Data, PrivateKey, PublicKey, SecretKey};

@@ -1,6 +1,10 @@
-//! Questions about cryptographic operations. This file runs the trials of each mechanism on the device.
+//! Asks a device about its cryptographic operations.
+//!
+//! A [`Trial`] is one use of a mechanism with specific parameters. For each mechanism, the probe first tries
+//! the *baselines*, which have the most common parameters, and then varies the first baseline that works.
 
 use strongroom_crypto::Key;
+use strongroom_model::ck::CK_INVALID_HANDLE;
 use strongroom_model::{AttributeType as A, Attributes, KeyType, MechanismType, ObjectClass};
 use strongroom_twin::{Answer, Keyword, Kind, Measure, Operation, Origin, Question, Subject};
 
@@ -10,11 +14,12 @@ use crate::ffi::{Creation, Input};
 use crate::objects::KeySpec;
 use crate::prober::Prober;
 
-/// The longest data in the questions of the form `length=N`, in bytes.
+/// The maximum `N` in the questions of the form `length=N`, in bytes.
 const LONG_DATA_LEN: usize = 1024;
 /// The length of the data in the question `too-long`, in bytes.
 const TOO_LONG_DATA_LEN: usize = 65536;
-/// The granularity of the search for the maximum length. Multiples of it suit every block cipher.
+/// The step of the search for the maximum data length, in bytes. It's a multiple of every cipher's block
+/// size.
 const LENGTH_STEP: usize = 16;
 
 /// The output of an operation, or the answer that describes its rejection.
@@ -117,8 +122,8 @@ impl Prober<'_> {
         self.creation_for_trial(operation, &mut baseline.for_question(question))
     }
 
-    /// Returns the baselines of a mechanism. For AES-GCM, they have the layout of `CK_GCM_PARAMS` that the
-    /// device accepts.
+    /// Returns the baselines of a mechanism. For AES-GCM, the first call also finds out which of the two
+    /// layouts of `CK_GCM_PARAMS` the device accepts, and the baselines use that layout.
     fn baselines(&mut self, family: &Family, mechanism: MechanismType) -> Vec<Trial> {
         let baselines = family.baselines(mechanism, &mut self.material);
         if mechanism != MechanismType::AES_GCM {
@@ -194,10 +199,13 @@ impl Prober<'_> {
         trial: &mut Trial,
         key: u64,
     ) -> Option<Output> {
-        let Some(forward_output) = self.input_from(forward, trial) else {
-            // Without input, only the `Init` function can run. Its failure is an answer, but its success
-            // isn't.
-            return self.run_operation(operation, trial, key, None).err().map(Err);
+        let Some(forward_output) = self.produce_input(forward, trial) else {
+            // Without input, only the `Init` function can run. Its failure is an answer, but its success says
+            // nothing about the rest of the operation.
+            return match self.run_operation(operation, trial, key, None) {
+                Ok(_) => None,
+                Err(rejection) => Some(Err(rejection)),
+            };
         };
 
         let message = sample_data(trial.data_len);
@@ -213,8 +221,8 @@ impl Prober<'_> {
     fn perform_wrap(&mut self, trial: &mut Trial, wrapping_key: u64) -> Option<Output> {
         let is_extractable = !trial.asks(Keyword::Unextractable);
         let attributes = [Attributes::new(), Attributes::new().with(A::EXTRACTABLE, is_extractable)];
-        let [_, target] =
-            self.key(&KeySpec { key_type: trial.target().key_type?, size: None, attributes })?;
+        let spec = KeySpec { key_type: trial.target().key_type?, size: None, attributes };
+        let target = self.get_or_create_key(&spec)?.private;
 
         let wrapped = self.call(|session| session.wrap(&mut trial.parameters, wrapping_key, target));
         Some(wrapped.map_err(Answer::Rejected))
@@ -228,6 +236,7 @@ impl Prober<'_> {
             _ => (Origin::Derive, Kind::key(KeyType::Aes)),
         };
 
+        // Finding the templates already makes the call. An encapsulation is repeated to get its ciphertext.
         let output = match self.find_templates(&creation, origin, kind) {
             Ok(templates) if operation == Operation::Encapsulate => {
                 self.create_with_ciphertext(&creation, &templates).map(|(_, ciphertext)| ciphertext)
@@ -238,7 +247,7 @@ impl Prober<'_> {
         Some(output.map_err(Answer::Rejected))
     }
 
-    /// Runs an operation that has an `Init` function, and records whether that function or a later one
+    /// Runs an operation that has an `Init` function. A rejection shows whether that function or a later one
     /// failed.
     fn run_operation(
         &mut self,
@@ -254,7 +263,7 @@ impl Prober<'_> {
             init_result.flatten()
         });
 
-        result.map_err(if init_succeeded { Answer::Later } else { Answer::Rejected })
+        result.map_err(if init_succeeded { Answer::RejectedAfterInit } else { Answer::Rejected })
     }
 
     /// Returns the call with which a trial derives, encapsulates, decapsulates or unwraps a key.
@@ -266,11 +275,11 @@ impl Prober<'_> {
             Operation::Encapsulate => Creation::Encapsulate(trial.parameters.clone(), key),
             Operation::Decapsulate => {
                 let parameters = trial.parameters.clone();
-                Creation::Decapsulate(parameters, key, self.input_from(Operation::Encapsulate, trial)?)
+                Creation::Decapsulate(parameters, key, self.produce_input(Operation::Encapsulate, trial)?)
             }
             _ => {
                 // Wrapping comes first, because it can change the IV in the parameters.
-                let wrapped = self.input_from(Operation::Wrap, trial)?;
+                let wrapped = self.produce_input(Operation::Wrap, trial)?;
                 Creation::Unwrap(trial.parameters.clone(), key, wrapped)
             }
         };
@@ -279,12 +288,13 @@ impl Prober<'_> {
 
     /// Runs the operation `forward` to get the signature or ciphertext for a trial of the reverse operation.
     /// The result is shortened or corrupted if the trial's question requires that.
-    fn input_from(&mut self, forward: Operation, trial: &mut Trial) -> Option<Vec<u8>> {
+    fn produce_input(&mut self, forward: Operation, trial: &mut Trial) -> Option<Vec<u8>> {
+        // A multi-part trial tests only the reverse operation, so its input is produced in a single part.
         let mut forward_trial =
             if trial.asks(Keyword::MultiPart) { trial.for_question(Keyword::Plain) } else { trial.clone() };
 
-        // The forward operation runs only if it's known to work. If it has no answer, it may have crashed the
-        // module.
+        // The device performs the forward operation only if that is known to work. A missing answer could
+        // mean that the operation crashed the module.
         let subject = Subject::Use(forward, trial.mechanism());
         let mut output = if self.answers.accepts(subject, Keyword::Plain)
             && let Some(Ok(output)) = self.perform(forward, &mut forward_trial)
@@ -301,7 +311,8 @@ impl Prober<'_> {
             Question::Keyword(Keyword::TooShort) => {
                 output.pop();
             }
-            // Removing the block of padding leaves a plaintext that ends in invalid padding.
+            // This question needs corrupt input. Flipping a bit could leave the padding valid by chance, so a
+            // padded ciphertext loses its last block instead. It then decrypts to data without valid padding.
             Question::Keyword(Keyword::Damaged) if trial.is_padded() => output.truncate(trial.data_len),
             Question::Keyword(Keyword::Damaged) => *output.last_mut()? ^= 1,
             _ => {}
@@ -336,24 +347,25 @@ impl Prober<'_> {
         Some(ciphertext.to_vec())
     }
 
-    /// Returns the handle of the key for a trial, or 0 for a digest, which needs no key.
+    /// Returns the handle of the key for a trial. A digest needs no key, and gets `CK_INVALID_HANDLE`.
     fn key_for(&mut self, operation: Operation, trial: &Trial) -> Option<u64> {
-        let Some(key_type) = trial.key_type else { return Some(0) };
+        let Some(key_type) = trial.key_type else { return Some(CK_INVALID_HANDLE) };
 
         let (key_type, size) = match trial.question {
             Question::Key(kind) => (kind.key_type?, None),
             Question::Number(Measure::KeyLength, length) => (key_type, Some(Question::Size(length))),
             _ => (key_type, key_size(key_type)),
         };
-        let attributes = usage_attributes(operation, !trial.asks(Keyword::NoUsage));
-        let [public, private] = self.key(&KeySpec { key_type, size, attributes })?;
+        let is_allowed = !trial.asks(Keyword::NoUsage);
+        let attributes = usage_attributes(operation, is_allowed);
+        let handles = self.get_or_create_key(&KeySpec { key_type, size, attributes })?;
 
-        Some(if uses_public_key(operation) { public } else { private })
+        Some(if uses_public_key(operation) { handles.public } else { handles.private })
     }
 }
 
-/// Returns the attributes of the public and the private key that allow or forbid an operation and its
-/// reverse. No other usage is set, because some devices reject keys with several purposes.
+/// Returns the usage attributes for the public and the private key, in that order. They allow or forbid the
+/// operation and its reverse. No other usage is set, because some devices reject keys with several purposes.
 fn usage_attributes(operation: Operation, is_allowed: bool) -> [Attributes; 2] {
     let usages = match operation {
         Operation::Sign | Operation::Verify => [A::VERIFY, A::SIGN],

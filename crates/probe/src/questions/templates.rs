@@ -1,4 +1,7 @@
-//! Questions about new objects: their sizes, their defaults, and each attribute of their templates.
+//! Asks a device about new objects: their sizes, their defaults, and each attribute of their templates.
+//!
+//! Every question starts from a [`Recipe`], which has the smallest templates that the device accepts, and
+//! varies it. The answers let a twin, which is a cluster that imitates the device, treat templates alike.
 
 use strongroom_model::{
     AttributeType as A, Blob, Hash, KeyType, MechanismType, ObjectClass, Shape, Usage, Value,
@@ -39,8 +42,8 @@ const NON_KEY_ATTRIBUTES: [A; 7] = [
     A::PRIME_BITS,
 ];
 
-/// The numeric attributes whose value depends on the individual key, so that a twin can't supply a fixed
-/// value.
+/// The numeric attributes whose value depends on the individual key. They are recorded as `present` instead
+/// of a number, so that a twin doesn't report one key's size for all keys.
 const SIZE_ATTRIBUTES: [A; 5] =
     [A::VALUE_LEN, A::VALUE_BITS, A::MODULUS_BITS, A::PRIME_BITS, A::PARAMETER_SET];
 
@@ -86,10 +89,10 @@ pub(super) fn ask(prober: &mut Prober<'_>, origin: Origin, kind: Kind) {
     }
 }
 
-/// Returns the optional attributes of a kind, with the values to try. Values that could leave an object on
-/// the device against the user's wishes are omitted.
+/// Returns the optional attributes of a recipe's kind, with the values to try. Values that could leave an
+/// object on the device against the user's wishes are omitted. Finding those may create a test object.
 pub(super) fn settable_values(prober: &mut Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
-    let may_be_indestructible = is_proven_session_object(prober, recipe);
+    let may_be_indestructible = verify_session_object(prober, recipe);
 
     let mut values = Vec::new();
     for flag in FLAGS {
@@ -107,8 +110,8 @@ pub(super) fn settable_values(prober: &mut Prober<'_>, recipe: &Recipe) -> Vec<(
     values
 }
 
-/// Returns the answer for a call that was meant to give `object` an attribute's value. If the call succeeded,
-/// the attribute is read back, to detect a device that silently ignores it.
+/// Returns the answer for a call that was meant to set `attribute` to `value`. `object` is the call's result.
+/// If the call succeeded, the attribute is read back, to detect a device that silently ignores it.
 pub(super) fn answer_for_value(
     prober: &mut Prober<'_>,
     object: CkResult<u64>,
@@ -128,7 +131,7 @@ pub(super) fn answer_for_value(
 
 /// Calls `try_value` with `value`, and again with a second sample if the device rejects the first.
 ///
-/// A twin rejects every value of a rejected attribute, so a rejection counts only if the device rejects both.
+/// A twin rejects an attribute regardless of its value, so a rejection counts only if both values fail.
 pub(super) fn with_second_sample(
     prober: &mut Prober<'_>,
     kind: Kind,
@@ -154,17 +157,18 @@ fn is_common(kind: Kind) -> bool {
     matches!(kind.key_type, None | Some(Aes | GenericSecret | Ec | Rsa | EcEdwards))
 }
 
-/// Checks that a recipe's objects really disappear with their session. Only then is it safe to create one
-/// that can't be destroyed. A device can store one kind of object without any attribute that reveals it.
-fn is_proven_session_object(prober: &mut Prober<'_>, recipe: &Recipe) -> bool {
+/// Tests whether a recipe's objects really disappear with their session. Only then is it safe to create one
+/// that can't be destroyed. The test is needed because a device can store an object without any attribute
+/// revealing that.
+fn verify_session_object(prober: &mut Prober<'_>, recipe: &Recipe) -> bool {
     if prober.is_stored(recipe.template()) {
         return false;
     }
 
     let question = Question::Flag(A::DESTROYABLE, false);
     let vanishes = prober.run_question(recipe.subject(Storage::Any), question, |prober| {
-        // Preparing the call may create an unwrapping or base key, which must not be in the temporary
-        // session.
+        // Preparing the call may create an unwrapping key or a base key. That must happen now, because the
+        // key would otherwise disappear with the temporary session.
         prober.creation(recipe.origin, recipe.kind)?;
         Some(prober.vanishes_with_session(|prober| prober.try_recipe(recipe) == Some(Answer::Ok)))
     });
@@ -177,7 +181,7 @@ fn matches_value(actual: &[u8], expected: &Value) -> bool {
         Value::Bool(expected) => actual.first().is_some_and(|byte| (*byte != 0) == *expected),
         Value::Ulong(expected) => actual == expected.to_ne_bytes(),
         Value::Bytes(expected) if !expected.is_empty() => actual == expected.as_slice(),
-        // Lists, templates and the placeholders for labels aren't compared, so any content counts.
+        // Lists, templates and placeholders for labels can't be compared, so any nonempty value matches.
         _ => !actual.is_empty(),
     }
 }
@@ -239,7 +243,8 @@ fn redundant_values(prober: &Prober<'_>, recipe: &Recipe) -> Vec<(A, Value)> {
 
 /// Returns whether the answer for a value is worth the new object that the question needs.
 fn is_worth_asking(prober: &Prober<'_>, recipe: &Recipe, attribute: A, value: &Value) -> bool {
-    // A device seldom rejects its own default, or accepts an attribute that it can't return.
+    // The answer is predictable if the value is the device's default, which it will probably accept, or if
+    // the attribute can't be read, which the device will probably reject.
     let defaults = Subject::Default(Storage::Any, recipe.origin, recipe.kind);
     let is_predictable = match prober.answers.get(defaults, Question::Attribute(attribute)) {
         Some(Answer::Bool(default)) => *value == Value::Bool(*default),
@@ -252,8 +257,8 @@ fn is_worth_asking(prober: &Prober<'_>, recipe: &Recipe, attribute: A, value: &V
         return false;
     }
 
-    // A full probe also asks the predictable questions, except about post-quantum keys. Usages are always
-    // asked, because `ask_combinations` builds on their answers.
+    // A full probe also asks the predictable questions, except about post-quantum keys. Even for those, it
+    // asks whether each usage can be enabled, because `ask_combinations` builds on these answers.
     let is_post_quantum =
         matches!(recipe.kind.key_type, Some(KeyType::MlDsa | KeyType::MlKem | KeyType::SlhDsa));
     let enables_usage = Usage::ATTRIBUTES.contains(&attribute) && *value == Value::Bool(true);
@@ -278,7 +283,7 @@ fn ask_hmac_type(prober: &mut Prober<'_>, origin: Origin, kind: Kind) {
     }
 
     prober.ask(subject, Keyword::HmacType, |prober| {
-        // The mechanism determines the type of a generated key.
+        // A generated key can't be tried with another type, because its mechanism determines the type.
         if origin == Origin::Generate {
             return None;
         }
@@ -294,7 +299,7 @@ fn ask_hmac_type(prober: &mut Prober<'_>, origin: Origin, kind: Kind) {
 
 /// Asks which sizes or curves the device supports.
 fn ask_sizes(prober: &mut Prober<'_>, recipe: &Recipe) {
-    // Only the first template of a call determines the size.
+    // Only a call's first template determines the size, so a generated private key has no sizes of its own.
     if recipe.position != 0 {
         return;
     }
@@ -355,7 +360,7 @@ fn read_default(prober: &mut Prober<'_>, recipe: &Recipe, object: u64, attribute
 
     let is_token_object = attribute == A::TOKEN && answer == Answer::Bool(true);
     if is_token_object && !prober.is_stored(recipe.template()) {
-        prober.record_unwanted_storage();
+        prober.handle_unwanted_storage();
     }
     answer
 }
@@ -373,6 +378,7 @@ fn describe_value(attribute: A, value: &[u8]) -> Answer {
     match attribute.shape() {
         Some(Shape::Bool) => Answer::Bool(value[0] != 0),
         Some(Shape::Ulong) => match value.try_into().map(u64::from_ne_bytes) {
+            // A size of 0 doesn't describe the individual key, so it's recorded as a number.
             Ok(number) if number == 0 || !SIZE_ATTRIBUTES.contains(&attribute) => Answer::Number(number),
             _ => Answer::Present,
         },
@@ -398,13 +404,14 @@ fn recipe_without(prober: &mut Prober<'_>, recipe: &Recipe, attribute: A) -> Opt
     match attribute {
         // Without these attributes, a twin couldn't determine which kind the template is for.
         A::CLASS | A::KEY_TYPE if matches!(recipe.origin, Origin::Create | Origin::Unwrap) => None,
-        // The device's default might be a token object.
+        // Without this attribute, the device might create a token object, which the user hasn't allowed.
         A::TOKEN if !prober.options.token_objects => None,
         // With a derivation other than ECDH, the answer would depend on the length of the mechanism's output.
         A::VALUE_LEN if recipe.origin == Origin::Derive && !prober.answers.accepts(ECDH, Keyword::Plain) => {
             None
         }
-        // After a crash, only a label or an ID shows that a stored object is the probe's.
+        // After a crash, only a label or an ID identifies a stored object as the probe's. The label can
+        // therefore be omitted only if an ID replaces it.
         A::LABEL if prober.is_stored(recipe.template()) => {
             Some(recipe_with_id(prober, recipe)?.without(A::LABEL))
         }
@@ -419,7 +426,8 @@ fn recipe_with_id(prober: &mut Prober<'_>, recipe: &Recipe) -> Option<Recipe> {
         return None;
     }
 
-    // The device may have accepted only the second sample, which is shorter than the run's labels.
+    // The device may have accepted only the second sample, which is shorter than the run's labels. So check
+    // that an ID of the full length works, too.
     let with_id = recipe.with(A::ID, Blob::new());
     let answer =
         prober.run_question(subject, Question::Without(A::LABEL), |prober| prober.try_recipe(&with_id));
@@ -461,20 +469,21 @@ fn ask_secret(prober: &mut Prober<'_>, storage: Storage, recipe: &Recipe) {
     }
 }
 
-/// Asks whether the device accepts all permissions at once. If it doesn't, every pair of them is asked.
+/// Asks whether the device accepts all permissive settings, such as `SIGN=true`, at once. If it doesn't,
+/// every pair of them is asked.
 fn ask_combinations(prober: &mut Prober<'_>, recipe: &Recipe) {
     let subject = Subject::Together(recipe.origin, recipe.kind);
-    let permissions = prober.answers.permissions(recipe.origin, recipe.kind);
-    if permissions.len() < 2 {
+    let settings = prober.answers.permissive_settings(recipe.origin, recipe.kind);
+    if settings.len() < 2 {
         return;
     }
 
-    if prober.ask(subject, Keyword::All, |prober| prober.try_recipe(&with_settings(recipe, &permissions))) {
+    if prober.ask(subject, Keyword::All, |prober| prober.try_recipe(&with_settings(recipe, &settings))) {
         return;
     }
 
-    for (index, &first) in permissions.iter().enumerate() {
-        for &second in &permissions[index + 1..] {
+    for (index, &first) in settings.iter().enumerate() {
+        for &second in &settings[index + 1..] {
             prober.ask(subject, Question::both(first, second), |prober| {
                 prober.try_recipe(&with_settings(recipe, &[first, second]))
             });
@@ -486,8 +495,8 @@ fn ask_combinations(prober: &mut Prober<'_>, recipe: &Recipe) {
 fn with_settings(recipe: &Recipe, settings: &[Setting]) -> Recipe {
     let mut changed = recipe.clone();
     for setting in settings {
-        let position = setting.position(recipe.templates.len());
-        changed.templates[position].set(setting.attribute(), setting.value);
+        let index = setting.template_index(recipe.templates.len());
+        changed.templates[index].set(setting.attribute(), setting.value);
     }
     changed
 }
@@ -505,7 +514,7 @@ fn ask_token_objects(prober: &mut Prober<'_>, recipe: &Recipe, values: &[(A, Val
         ask_duplicate_names(prober, &stored);
     }
 
-    // If the basic recipe already creates stored objects, the general answers describe them.
+    // If the basic recipe already creates stored objects, the questions below would only repeat its answers.
     if prober.is_stored(recipe.template()) {
         return;
     }

@@ -1,4 +1,4 @@
-//! Questions about the token, its list of mechanisms, its sessions and its functions.
+//! Asks a device about its token, its list of mechanisms, its sessions and its functions.
 
 use cryptoki_sys::{
     CK_MECHANISM_INFO, CK_TOKEN_INFO, CKF_DUAL_CRYPTO_OPERATIONS, CKF_HW_SLOT,
@@ -9,7 +9,8 @@ use strongroom_model::{AttributeType as A, Attributes, Function, KeyType, Object
 use strongroom_twin::{Answer, Keyword, Kind, MechanismInfo, Origin, Question, Storage, Subject};
 
 use crate::ffi::{
-    CkResult, FunctionCall, NEEDING_AN_OBJECT, NEEDING_AN_OPERATION, OPTIONAL, Token, widen, widen_value,
+    Callback, CkResult, FunctionCall, NEEDING_AN_OBJECT, NEEDING_AN_OPERATION, OPTIONAL, Token, widen,
+    widen_value,
 };
 use crate::prober::Prober;
 
@@ -22,7 +23,7 @@ const START_SEARCH: FunctionCall = (Function::C_FindObjectsInit, |session| {
 const GET_STATE: FunctionCall = (Function::C_GetOperationState, |session| session.get_operation_state());
 const LOG_OUT: FunctionCall = (Function::C_Logout, |session| session.logout());
 const GENERATE_RANDOM: FunctionCall = (Function::C_GenerateRandom, |session| session.generate_random());
-/// The seed is random and secret, in case the device's generator relies on it.
+/// The seed is random and secret, so that it can't weaken a device whose generator relies on it.
 const SEED_RANDOM: FunctionCall =
     (Function::C_SeedRandom, |session| session.seed_random(&mut random::blob(32)));
 
@@ -37,12 +38,12 @@ pub(super) fn ask(prober: &mut Prober<'_>) {
 
 /// Logs out, and asks which calls work without a login.
 pub(super) fn ask_logged_out(prober: &mut Prober<'_>) {
-    // A logout would also end the login of the application that owns it.
+    // If another application has logged the user in, a logout would end that application's login, too.
     if !prober.owns_login {
         return;
     }
 
-    // The recipes must be found before the logout.
+    // Finding a recipe (the smallest accepted templates) needs the login, so that comes before the logout.
     let aes = Kind::key(KeyType::Aes);
     let candidates = [
         (Origin::Generate, aes),
@@ -53,7 +54,7 @@ pub(super) fn ask_logged_out(prober: &mut Prober<'_>) {
     ];
     let mut recipes: Vec<_> =
         candidates.into_iter().filter_map(|(origin, kind)| prober.recipe(origin, kind)).collect();
-    // Without a login, the probe might be unable to delete a stored object.
+    // Stored objects are excluded, because the probe might be unable to delete them without a login.
     recipes.retain(|recipe| !prober.is_stored(recipe.template()));
 
     let subject = Subject::Function(Function::C_Logout);
@@ -74,7 +75,7 @@ pub(super) fn ask_logged_out(prober: &mut Prober<'_>) {
 }
 
 /// Returns the properties that identify a type of device. The label and the serial number identify an
-/// individual token, and are never written to the file.
+/// individual token, so they are never recorded.
 pub(crate) fn identity(info: &CK_TOKEN_INFO) -> [(Keyword, Answer); 3] {
     [
         (Keyword::Manufacturer, Answer::text(&info.manufacturerID)),
@@ -92,8 +93,8 @@ pub(crate) fn token_properties(info: &CK_TOKEN_INFO) -> Vec<(Keyword, Answer)> {
         (Keyword::DualOperations, Answer::Bool(info.flags & CKF_DUAL_CRYPTO_OPERATIONS != 0)),
     ]);
 
-    // The next two properties need file format 3, which older modules can't read. They are omitted unless
-    // they differ from the default.
+    // The next two properties are recorded only if they differ from their defaults, because they raise the
+    // output file's format to 3, which older versions of Strongroom can't read.
     if info.ulMaxRwSessionCount != info.ulMaxSessionCount {
         properties.push((Keyword::MaxRwSessions, Answer::Number(widen_value(info.ulMaxRwSessionCount))));
     }
@@ -110,7 +111,8 @@ pub(crate) fn module_properties(token: Token<'_>) -> Vec<(Keyword, Answer)> {
     if let Ok(slot) = token.slot_info() {
         properties.push((Keyword::Hardware, Answer::Bool(slot.flags & CKF_HW_SLOT != 0)));
 
-        // `removable` needs file format 3, which older modules can't read, so it's omitted if it's false.
+        // `removable` is recorded only if it's true, because it raises the output file's format to 3, which
+        // older versions of Strongroom can't read.
         if slot.flags & CKF_REMOVABLE_DEVICE != 0 {
             properties.push((Keyword::Removable, Answer::Bool(true)));
         }
@@ -150,8 +152,8 @@ fn ask_properties(prober: &mut Prober<'_>) {
 fn ask_mechanisms(prober: &mut Prober<'_>) {
     let token = prober.token;
 
-    // The question `others` encloses the individual mechanisms, so it gets an answer only once the whole list
-    // has been recorded.
+    // The answer to `others` says that all unlisted mechanisms are invalid. The list is read inside this
+    // question, so that the answer is recorded only once the list is complete.
     prober.ask(Subject::Mechanisms, Keyword::Others, |prober| {
         for mechanism in prober.call(|_| token.mechanisms()).ok()? {
             prober.ask(Subject::Mechanisms, Question::Mechanism(mechanism), |prober| {
@@ -175,8 +177,8 @@ fn ask_supported_functions(prober: &mut Prober<'_>) {
         ask_is_supported(prober, call);
     }
 
-    // `C_LoginUser` is never called, because the call could count as a failed login. Only its absence from
-    // the function list gives an answer.
+    // `C_LoginUser` is never called, because the call could count as a failed login. The question therefore
+    // has an answer only if the function is missing from the function list.
     prober.ask(Subject::Function(Function::C_LoginUser), Keyword::Plain, |prober| {
         if prober.token.module().has_login_user() { None } else { Some(Answer::Rejected(NOT_SUPPORTED)) }
     });
@@ -198,14 +200,14 @@ fn ask_overlapping_operations(prober: &mut Prober<'_>) {
 fn ask_session_flags(prober: &mut Prober<'_>) {
     let token = prober.token;
     let variants = [
-        (Keyword::ReadOnly, CKF_SERIAL_SESSION),
-        (Keyword::NotSerial, CKF_RW_SESSION),
-        (Keyword::Callback, CKF_SERIAL_SESSION | CKF_RW_SESSION),
+        (Keyword::ReadOnly, CKF_SERIAL_SESSION, Callback::None),
+        (Keyword::NotSerial, CKF_RW_SESSION, Callback::None),
+        (Keyword::Callback, CKF_SERIAL_SESSION | CKF_RW_SESSION, Callback::NoOp),
     ];
 
-    for (keyword, flags) in variants {
+    for (keyword, flags, callback) in variants {
         prober.ask(Subject::Function(Function::C_OpenSession), keyword, |prober| {
-            let session = prober.call(|_| token.open_with(flags, keyword == Keyword::Callback));
+            let session = prober.call(|_| token.open_with(flags, callback));
             Some(Answer::from_result(&session))
         });
     }

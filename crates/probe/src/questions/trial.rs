@@ -1,4 +1,6 @@
-//! A trial is one concrete use of a mechanism. This file derives the variations of a trial that works.
+//! A [`Trial`] is one concrete use of a mechanism, which the probe runs on a device to answer one question.
+//!
+//! A trial with the most common parameters is a *baseline*. This file derives the variations of a baseline.
 
 use strongroom_model::{Blob, Hash, KeyType, Mechanism, MechanismType as M, Params, SignContext};
 use strongroom_twin::Operation::{self, Decrypt, Derive, Digest, Encrypt, Sign, Unwrap, Verify, Wrap};
@@ -8,6 +10,10 @@ use crate::ffi::Parameters;
 
 /// The length in bytes of the RSA modulus or Diffie-Hellman prime in all trials.
 pub(super) const MODULUS_LEN: usize = 256;
+/// The length in bytes of an AES-GCM IV, unless the question is about that length.
+const DEFAULT_IV_LEN: usize = 12;
+/// The length in bits of an AES-GCM tag, unless the question is about that length.
+const DEFAULT_TAG_BITS: u8 = 128;
 
 /// One use of a mechanism, with specific parameters and data.
 #[derive(Clone)]
@@ -84,7 +90,8 @@ impl Trial {
 
         let variations = match params {
             &Params::Pss { hash, mgf, salt } => {
-                // The salt of a baseline is as long as the hash, and RFC 8017 needs two more bytes.
+                // The salt, the hash and two more bytes must fit into the modulus (RFC 8017). In a baseline,
+                // `salt` equals the length of the hash.
                 let max_salt = MODULUS_LEN as u32 - 2 - salt;
                 vec![
                     (Keyword::OtherMgf, Params::Pss { hash, mgf: other_hash(hash), salt }),
@@ -96,6 +103,7 @@ impl Trial {
             &Params::Oaep { hash, mgf, .. } => vec![
                 (Keyword::OtherMgf, Params::Oaep { hash, mgf: other_hash(hash), label: Blob::new() }),
                 (Keyword::Label, Params::Oaep { hash, mgf, label: sample_data(5) }),
+                // The parameters are unchanged, because `variations` sets `omits_source` for this question.
                 (Keyword::NoSource, params.clone()),
             ],
             Params::Gcm { iv, .. } => return varied_gcm_params(iv[0]),
@@ -131,7 +139,8 @@ impl Trial {
             questions.push(Keyword::Unextractable.into());
         }
 
-        // Other ciphers detect corrupt input only by chance, so their answer wouldn't be reproducible.
+        // Corrupt input is tried only where it must be detected. Other ciphers would detect it only by
+        // chance, so their answer wouldn't be reproducible.
         if operation == Verify || (operation == Decrypt && (is_authenticated || self.is_padded())) {
             questions.push(Keyword::Damaged.into());
         }
@@ -174,8 +183,8 @@ impl Trial {
             return Vec::new();
         }
 
-        // The length of an encoded private key varies, so the answer is reproducible only for a mechanism
-        // that accepts input of any length.
+        // The length of an encoded private key varies. Private keys are therefore tried only with mechanisms
+        // that accept input of any length, because the answer wouldn't be reproducible otherwise.
         let accepts_any_length = self.is_padded()
             || matches!(
                 self.mechanism(),
@@ -204,25 +213,26 @@ fn other_hash(hash: Hash) -> Hash {
 /// Returns AES-GCM parameters with other lengths of the IV and the tag, and with additional data. Each IV
 /// repeats `iv_byte`, so that it's all zeros if the baseline's IV is.
 fn varied_gcm_params(iv_byte: u8) -> Vec<(Question, Params)> {
-    let gcm = |iv_len, aad_len, tag_bits| Params::Gcm {
-        iv: vec![iv_byte; iv_len].into(),
-        aad: sample_data(aad_len),
-        tag_bits,
-    };
+    let default_iv = Blob::from(vec![iv_byte; DEFAULT_IV_LEN]);
 
     let mut variations = Vec::new();
     for iv_len in [8, 16] {
-        variations.push((Question::Number(Measure::Iv, iv_len as u64), gcm(iv_len, 0, 128)));
+        let iv = vec![iv_byte; iv_len].into();
+        let params = Params::Gcm { iv, aad: Blob::new(), tag_bits: DEFAULT_TAG_BITS };
+        variations.push((Question::Number(Measure::Iv, iv_len as u64), params));
     }
     for tag_bits in [32_u8, 64, 96, 104, 112, 120] {
-        variations.push((Question::Number(Measure::Tag, tag_bits.into()), gcm(12, 0, tag_bits)));
+        let params = Params::Gcm { iv: default_iv.clone(), aad: Blob::new(), tag_bits };
+        variations.push((Question::Number(Measure::Tag, tag_bits.into()), params));
     }
-    variations.push((Keyword::Aad.into(), gcm(12, 3, 128)));
+
+    let params = Params::Gcm { iv: default_iv, aad: sample_data(3), tag_bits: DEFAULT_TAG_BITS };
+    variations.push((Keyword::Aad.into(), params));
     variations
 }
 
-/// Returns the variations that don't build on the baseline's parameters, which are mostly optional
-/// parameters.
+/// Returns the variations that depend only on the mechanism, and not on the baseline's parameters. Most of
+/// them supply optional parameters.
 fn varied_params_by_mechanism(mechanism: M) -> Vec<(Keyword, Params)> {
     match mechanism {
         M::EDDSA => vec![

@@ -1,6 +1,7 @@
-//! Adapts the results of `C_GetAttributeValue`.
+//! Adapts the results of `C_GetAttributeValue` to those of the device that a [`Twin`] imitates.
 //!
-//! A twin hides the attributes that its device doesn't have, and supplies the device's constant values.
+//! The cluster responds first. The twin then hides the attributes that the device doesn't have, and
+//! substitutes the values that are the same on all of the device's objects of a kind.
 
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, KeyType, MECHANISMS, ObjectClass, ReturnCode, Value,
@@ -62,7 +63,7 @@ impl Object {
     }
 
     /// Returns the subject whose table has the default values of the object's attributes.
-    fn defaults(&self) -> Subject {
+    fn default_subject(&self) -> Subject {
         Subject::Default(self.storage(), self.origin(), self.kind)
     }
 
@@ -77,22 +78,24 @@ impl Object {
 }
 
 impl Twin {
-    /// Returns what the device would return for an attribute, or `None` if the cluster's result `actual`
-    /// applies unchanged.
+    /// Returns what the device would return for an attribute. `actual` is the cluster's result, and `None`
+    /// means that this result applies unchanged.
     pub fn read(&self, object: &Object, attribute: A, actual: Result<&Value, ReturnCode>) -> Option<Reading> {
         if object.kind.has_secret() && attribute.is_key_material() {
             return self.read_key_material(object, actual);
         }
 
-        let subject = object.defaults();
+        let subject = object.default_subject();
         let question = Question::Attribute(attribute);
         let answer = self.device.effective(subject, question)?;
 
+        // If the device agrees with the `standard` profile, the cluster's result is already right. Flags are
+        // an exception, because a flag such as `CKA_ALWAYS_SENSITIVE` depends on others that the twin adapts.
         let agrees_with_standard = self.standard.get(subject, question) == Some(answer);
         if agrees_with_standard && !matches!(answer, Answer::Bool(_)) {
             return None;
         }
-        if actual.is_ok_and(|value| self.keeps_given_value(object, attribute, value)) {
+        if actual.is_ok_and(|value| self.stores_given_value(object, attribute, value)) {
             return None;
         }
 
@@ -102,8 +105,10 @@ impl Twin {
         }
     }
 
-    /// Returns the device's rejection of a read of secret key material. A twin never supplies such a value.
+    /// Returns the device's rejection if it wouldn't reveal this key material. A twin can only withhold key
+    /// material, and never supplies any.
     fn read_key_material(&self, object: &Object, actual: Result<&Value, ReturnCode>) -> Option<Reading> {
+        // The object doesn't have the attribute at all, so the answers about protection don't apply.
         if actual == Err(ReturnCode::ATTRIBUTE_TYPE_INVALID) {
             return None;
         }
@@ -138,12 +143,15 @@ impl Twin {
         let value = match (answer, actual) {
             (Answer::Empty, _) => Blob::new().into(),
             (&Answer::Number(number), _) => number.into(),
-            (&Answer::Bool(value), _) if is_missing || self.overrides_history(object, attribute, value) => {
+            (&Answer::Bool(value), _)
+                if is_missing || self.overrides_history_flag(object, attribute, value) =>
+            {
                 value.into()
             }
             (Answer::Raw, Ok(Value::Bytes(actual))) => point::convert(actual, Keyword::RawPoint).into(),
             (Answer::Der, Ok(Value::Bytes(actual))) => point::convert(actual, Keyword::DerPoint).into(),
-            // For an unrestricted key, this device lists every usable mechanism in `CKA_ALLOWED_MECHANISMS`.
+            // The cluster's list is empty for an unrestricted key, but the device returns a list even then.
+            // The twin fills `CKA_ALLOWED_MECHANISMS` with every mechanism that can use the key.
             (Answer::Present, Ok(Value::Mechanisms(allowed))) if allowed.is_empty() => {
                 Value::Mechanisms(self.mechanisms_for(object.kind))
             }
@@ -164,7 +172,7 @@ impl Twin {
 
     /// Returns whether the application set `value` and the device would have stored it, so that the device's
     /// default doesn't apply.
-    fn keeps_given_value(&self, object: &Object, attribute: A, value: &Value) -> bool {
+    fn stores_given_value(&self, object: &Object, attribute: A, value: &Value) -> bool {
         // Without a provenance, any value that isn't empty is assumed to come from an application.
         let was_given = object.was_given(attribute).unwrap_or(!is_empty(value));
         if !was_given {
@@ -179,8 +187,8 @@ impl Twin {
 
     /// Returns whether the device's `value` replaces the cluster's for a flag that describes a key's history,
     /// such as `CKA_LOCAL`. Templates can't set these flags, so the twin can only change how they are read.
-    fn overrides_history(&self, object: &Object, attribute: A, value: bool) -> bool {
-        // A true value could falsely vouch for a key that has been exposed.
+    fn overrides_history_flag(&self, object: &Object, attribute: A, value: bool) -> bool {
+        // Reporting true could vouch for a key that has been exposed, so it needs `--weak-default_subject`.
         if value && !self.weak_defaults {
             return false;
         }
@@ -195,7 +203,7 @@ impl Twin {
 
     /// Returns whether an object's `flag` has the device's default value, and wasn't set by the application.
     fn has_device_default(&self, object: &Object, flag: A) -> bool {
-        let default = self.device.effective(object.defaults(), Question::Attribute(flag));
+        let default = self.device.effective(object.default_subject(), Question::Attribute(flag));
         object.was_given(flag) != Some(true) && default == Some(&Answer::Bool(object.has_flag(flag)))
     }
 }

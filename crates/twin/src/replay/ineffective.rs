@@ -1,6 +1,6 @@
-//! Finds the rules in a twin file that no call can trigger.
+//! Finds the rules in a twin file that no call can trigger. A rule is one question with its answer.
 //!
-//! Such rules cause warnings instead of errors, because released versions accept files that contain them.
+//! An ineffective rule causes a warning instead of an error, because released versions accept such files.
 
 use strongroom_model::function::{Scope, Stage};
 use strongroom_model::{Algorithm, Family, Function, MechanismSpec, MechanismType};
@@ -14,9 +14,12 @@ impl Twin {
         let mut found = Vec::new();
         for (&subject, table) in &self.device.tables {
             for entry in table {
-                if !matches!(entry.answer, Answer::Ok | Answer::Bool(false))
-                    && let Some(reason) = self.ineffective_reason(subject, entry.question)
-                {
+                // These answers don't make the twin do anything, so they can't mislead the file's author.
+                if matches!(entry.answer, Answer::Ok | Answer::Bool(false)) {
+                    continue;
+                }
+
+                if let Some(reason) = self.ineffective_reason(subject, entry.question) {
                     let message = format!("\"{}\" has no effect in \"{subject}\": {reason}", entry.question);
                     found.push((entry.line, message));
                 }
@@ -33,8 +36,9 @@ impl Twin {
             (Subject::Function(_) | Subject::Use(..), Question::Keyword(keyword))
                 if CALLER_MISTAKES.contains(&keyword) =>
             {
-                // A twin recognizes a mistake only by the code that the cluster returns for it. Probed files
-                // are exempt, because they record everything that the device did for comparisons.
+                // A twin recognizes a caller's mistake by the cluster's return code, so the rule needs such a
+                // code in the `standard` profile. Files from the probe get no warning, because they also
+                // record answers that only serve to compare devices.
                 let has_standard_code = self.standard.get(subject, keyword).and_then(Answer::code).is_some();
                 if has_standard_code || self.device.is_probed() {
                     return None;
@@ -54,6 +58,7 @@ impl Twin {
     }
 }
 
+/// Returns whether a call of `function` can occur in a situation such as `read-only`.
 fn can_be_in_situation(function: Function, situation: Keyword) -> bool {
     let has_session = function.scope() == Scope::Session;
     match situation {

@@ -1,7 +1,9 @@
-//! Applies a device's answers to an application's calls. No code here is specific to one device.
+//! Applies a device's recorded answers to an application's calls. No code here is specific to one device.
 //!
-//! A twin changes only what the module sends and reports, so it can't do anything that the application
-//! couldn't do itself. A check that finds several rejections returns all of them, and the first takes effect.
+//! A [`Twin`] runs in the PKCS#11 module, in front of a cluster with the `standard` profile. It changes only
+//! what the module sends and returns, so it can't do anything that the application couldn't do itself.
+//!
+//! If a call matches several rejections, a check returns all of them, and the first takes effect.
 
 mod attribute_values;
 mod ineffective;
@@ -39,7 +41,7 @@ const CALLER_MISTAKES: [Keyword; 9] = [
 #[derive(Debug)]
 pub struct Twin {
     device: Answers,
-    /// The answers of the `standard` profile, which the cluster behind the twin has.
+    /// The answers of the `standard` profile, which describe the cluster behind the twin.
     standard: Standard,
     /// Whether the twin may protect keys less than the `standard` profile does, if the device does so.
     weak_defaults: bool,
@@ -61,8 +63,8 @@ pub struct Rejection {
 }
 
 impl Twin {
-    /// Creates the twin of a device. With `weak_defaults`, the twin protects keys only as much as the device
-    /// does.
+    /// Creates the twin of a device. Without `weak_defaults`, the twin protects keys at least as well as the
+    /// `standard` profile, even if the device doesn't.
     ///
     /// # Errors
     ///
@@ -87,7 +89,10 @@ impl Twin {
     pub fn rejection(&self, subject: Subject, question: impl Into<Question>) -> Option<Rejection> {
         let question = question.into();
         let (subject, entry) = self.device.lookup(subject, question)?;
-        Some(Rejection { question, ..Rejection::new(subject, entry)? })
+        let rejection = Rejection::new(subject, entry)?;
+
+        // The entry may be for a more general question, such as `others`. Report the question that was asked.
+        Some(Rejection { question, ..rejection })
     }
 
     /// Returns the rejections that apply to a call of `function`. `is_in_situation` reports whether the call
@@ -115,7 +120,7 @@ impl Twin {
         self.rejection(subject, mistake).filter(|rejection| rejection.code != code)
     }
 
-    /// Returns whether the device accepts a question, or the more general question that covers it.
+    /// Returns whether the device's [effective](Answers::effective) answer to a question is [`Answer::Ok`].
     fn device_accepts(&self, subject: Subject, question: Question) -> bool {
         self.device.effective(subject, question) == Some(&Answer::Ok)
     }
@@ -133,7 +138,7 @@ impl Rejection {
             subject,
             question: entry.question,
             code: entry.answer.code()?,
-            is_later: matches!(entry.answer, Answer::Later(_)),
+            is_later: matches!(entry.answer, Answer::RejectedAfterInit(_)),
             line: entry.line,
         })
     }

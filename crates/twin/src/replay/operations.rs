@@ -1,4 +1,7 @@
-//! Checks the mechanism, the parameters, the key and the data of a cryptographic operation.
+//! Checks the mechanism, the parameters, the key and the data of a cryptographic operation against the
+//! answers of the device that a [`Twin`] imitates.
+//!
+//! Each check returns a [`Rejection`] if the device would reject the call.
 
 use std::cmp::Ordering;
 
@@ -18,7 +21,8 @@ impl Twin {
         let is_rejected_by_name =
             list_entry.is_some_and(|entry| entry.question == question && entry.answer.code().is_some());
 
-        // The result of actually using a mechanism takes precedence over the device's list of mechanisms.
+        // The result of actually using the mechanism (`plain`) takes precedence over the device's list of
+        // mechanisms, unless the list explicitly rejects this mechanism.
         let subject = self.mechanism_subject(operation, mechanism);
         if !is_rejected_by_name && let Some(entry) = self.device.entry(subject, Question::PLAIN) {
             return Rejection::new(subject, entry);
@@ -38,8 +42,9 @@ impl Twin {
         })
     }
 
-    /// Returns the subject that records whether a mechanism works. The probe tries key generators as part of
-    /// its questions about templates.
+    /// Returns the subject that records whether a mechanism works. For a default key generator in a file from
+    /// the probe, that is the key's template, because the probe tries generators only together with
+    /// templates.
     fn mechanism_subject(&self, operation: Operation, mechanism: MechanismType) -> Subject {
         if let Some(kind) = mechanism.spec().and_then(|spec| spec.key_type).map(Kind::key)
             && kind.generator() == Some(mechanism)
@@ -78,9 +83,10 @@ impl Twin {
             return None;
         }
 
-        // If the file has an answer for the key's type, the length is irrelevant. Generic secrets are the
-        // exception, because the probe's questions about lengths use them.
         let key = get_key()?;
+
+        // An answer for the key's type takes precedence over the answers for lengths. Generic secrets are the
+        // exception, because the probe uses them to test the lengths.
         let kind = Kind::new(key.class, key.key_type);
         let has_answer_for_type = self.device.get(subject, Question::Key(kind)).is_some();
         if has_answer_for_type && kind.key_type != Some(KeyType::GenericSecret) {
@@ -154,10 +160,10 @@ fn parameter_questions(mechanism: &Mechanism) -> [Option<Question>; 4] {
 }
 
 fn question_if(condition: bool, keyword: Keyword) -> Option<Question> {
-    condition.then_some(keyword.into())
+    if condition { Some(keyword.into()) } else { None }
 }
 
-/// Returns the question about a PSS salt, or `None` if the salt has the default length, which is the hash's.
+/// Returns the question about a PSS salt, or `None` in the default case that the salt is as long as the hash.
 fn salt_question(salt_len: u32, hash: Hash) -> Option<Question> {
     if salt_len == 0 {
         return Some(Keyword::NoSalt.into());

@@ -1,5 +1,7 @@
-//! Prevents a twin from protecting keys less than the `standard` profile does, unless the user has opted in
-//! with `--weak-defaults`.
+//! Keeps a [`Twin`] from weakening keys.
+//!
+//! The imitated device may have weaker defaults than the `standard` profile, or may ignore an attribute that
+//! restricts a key. The twin doesn't copy such behavior unless the user has opted in with `--weak-defaults`.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +19,7 @@ impl Twin {
             .collect()
     }
 
-    /// Describes one of the device's answers if the twin overrides it.
+    /// Describes one of the device's answers, or returns `None` if the twin applies that answer.
     fn describe_override(&self, subject: Subject, question: Question, answer: &Answer) -> Option<String> {
         // The device has a weaker default than the `standard` profile.
         if let Subject::Default(..) = subject
@@ -56,7 +58,7 @@ fn is_restriction(question: Question) -> bool {
             !value
         }
         Question::Flag(usage, value) => !value && Usage::ATTRIBUTES.contains(&usage),
-        // These attributes limit a key to certain mechanisms, or to wrapping and creating certain keys.
+        // Lists of mechanisms and nested templates limit how a key can be used, so they are restrictions.
         Question::Attribute(attribute) => {
             matches!(attribute.shape(), Some(Shape::Mechanisms | Shape::Template))
         }

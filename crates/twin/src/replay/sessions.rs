@@ -1,4 +1,4 @@
-//! Enforces the limits on sessions that a device reports in `CK_TOKEN_INFO`.
+//! Enforces the session limits that the imitated device reports in `CK_TOKEN_INFO`.
 
 use strongroom_model::ReturnCode;
 use strongroom_model::ck::CK_EFFECTIVELY_INFINITE;
@@ -7,29 +7,31 @@ use super::{Rejection, Twin};
 use crate::{Answer, Keyword, Subject};
 
 impl Twin {
-    /// Checks whether the device allows one more session. `read_only` and `read_write` are the numbers of
-    /// open sessions of each type.
+    /// Checks whether the device allows one more session. `is_read_write` describes the new session, and the
+    /// two counts describe the sessions that are already open.
     pub fn check_new_session(
         &self,
         is_read_write: bool,
-        read_only: usize,
-        read_write: usize,
+        read_only_count: usize,
+        read_write_count: usize,
     ) -> Option<Rejection> {
-        if let Some(rejection) = self.check_session_limit(Keyword::MaxSessions, read_only + read_write) {
+        let total_count = read_only_count + read_write_count;
+        if let Some(rejection) = self.check_session_limit(Keyword::MaxSessions, total_count) {
             return Some(rejection);
         }
 
         if !is_read_write {
             return None;
         }
-        self.check_session_limit(Keyword::MaxRwSessions, read_write)
+        self.check_session_limit(Keyword::MaxRwSessions, read_write_count)
     }
 
     fn check_session_limit(&self, limit: Keyword, open_sessions: usize) -> Option<Rejection> {
         let entry = self.device.entry(Subject::Token, limit.into())?;
         let Answer::Number(max_sessions) = entry.answer else { return None };
 
-        // `CK_UNAVAILABLE_INFORMATION` needs no special case, because it equals `u64::MAX`.
+        // A limit of `CK_UNAVAILABLE_INFORMATION` needs no special case: it equals `u64::MAX`, so it's never
+        // reached.
         if max_sessions == CK_EFFECTIVELY_INFINITE || (open_sessions as u64) < max_sessions {
             return None;
         }

@@ -1,6 +1,7 @@
-//! The answers of the `standard` profile, which describe the cluster behind a twin.
+//! The answers of the `standard` profile, from its built-in twin file.
 //!
-//! A process needs only a few of the tables, so each table is parsed when it's first used.
+//! A [`Twin`](crate::Twin) imitates a device on top of a cluster with this profile, so these answers tell it
+//! how the cluster behaves. A process needs only a few of the tables, so each is parsed on first use.
 
 use once_cell::race::OnceBox;
 use rustc_hash::FxHashMap;
@@ -8,21 +9,22 @@ use rustc_hash::FxHashMap;
 use crate::answers::{Entry, STANDARD};
 use crate::{Answer, Answers, Question, Subject};
 
-/// The tables of the `standard` profile's probed file, by subject.
+/// The tables of the built-in file, by subject.
 #[derive(Debug)]
 pub(super) struct Standard(FxHashMap<Subject, LazyTable>);
 
 #[derive(Debug)]
 struct LazyTable {
     text: &'static str,
-    /// The parsed `text`. This cell has no lock, because a lock could stay held forever in a forked child.
+    /// The parsed `text`. This cell is lock-free, because a child that is forked while another thread holds a
+    /// lock would wait for that lock forever.
     parsed: OnceBox<Answers>,
 }
 
 impl Standard {
     /// Splits the built-in file into its tables, and parses only their headers.
     pub(super) fn new() -> Self {
-        // The writer puts an empty line before each table.
+        // An empty line precedes each table. The text before the first table has no `[` and is skipped.
         let tables = STANDARD.split("\n\n").filter_map(|text| {
             let (name, _) = text.strip_prefix('[')?.split_once(']')?;
             let subject = Subject::parse(name.trim_matches('"'))?;
@@ -34,7 +36,7 @@ impl Standard {
     /// Returns the answer to a question. A subject for token objects falls back to the table for all objects.
     pub(super) fn get(&self, subject: Subject, question: impl Into<Question>) -> Option<&Answer> {
         let question = question.into();
-        self.get_exact(subject, question).or_else(|| self.get_exact(subject.general()?, question))
+        self.get_exact(subject, question).or_else(|| self.get_exact(subject.for_all_objects()?, question))
     }
 
     /// Returns whether the answer to a question is [`Answer::Ok`].
@@ -51,6 +53,7 @@ impl Standard {
         self.parsed(subject)?.get(subject, question)
     }
 
+    /// Returns answers that contain just this subject's table, and parses the table on first use.
     fn parsed(&self, subject: Subject) -> Option<&Answers> {
         let LazyTable { text, parsed } = self.0.get(&subject)?;
         Some(parsed.get_or_init(|| Box::new(text.parse().expect("the probe wrote the built-in files"))))

@@ -1,4 +1,7 @@
-//! Checks templates, and adapts them so that the cluster creates the same object as the device would.
+//! Checks templates against the answers of the device that a [`Twin`] imitates, and adapts them so that the
+//! cluster creates the same object as the device would.
+//!
+//! The cluster has the `standard` profile, so `self.standard` predicts what the cluster accepts.
 
 use strongroom_model::{
     AttributeType as A, Attributes, KeyType, ObjectClass, ReturnCode, Usage, without_leading_zeros,
@@ -15,8 +18,9 @@ pub type Change = fn(Kind) -> Subject;
 impl Twin {
     /// Returns the rejections that apply to the templates of a call that creates objects.
     ///
-    /// `applies` decides the questions that the templates alone can't: [`Keyword::LoggedOut`],
-    /// [`Keyword::ReadOnly`] and [`Question::Same`]. Its first argument is the index of the template.
+    /// `applies` decides whether the call matches a question that depends on more than the templates:
+    /// [`Keyword::LoggedOut`], [`Keyword::ReadOnly`] or [`Question::Same`]. Its first argument is the index
+    /// of the template.
     pub fn check_creation(
         &self,
         origin: Origin,
@@ -38,7 +42,8 @@ impl Twin {
             rejections.extend(questions.filter_map(|question| self.rejection(subject, question)));
         }
 
-        // A combination in the table of a private key can also involve the public key's template before it.
+        // A private key's combinations can also involve the public key's template, which precedes its own.
+        // Each kind is therefore checked against all templates up to its own.
         for (index, &(kind, _)) in templates.iter().enumerate() {
             for rejection in self.rejections(Subject::Together(origin, kind)) {
                 if self.has_combination(rejection.question, origin, kind, &templates[..=index]) {
@@ -82,7 +87,8 @@ impl Twin {
         let mut rejections = Vec::from_iter(self.rejection(subject, Keyword::Plain));
 
         remove_if(template, |attribute, question| {
-            // The answers about the usages of one key type say nothing about those of another type.
+            // The table is borrowed from another key type, whose answers about usages don't apply to this
+            // type. The attribute is neither rejected nor removed.
             if is_for_other_key_type && Usage::ATTRIBUTES.contains(&attribute) {
                 return false;
             }
@@ -96,8 +102,8 @@ impl Twin {
 
     /// Returns the subject whose table applies to changing or copying objects of `kind`.
     ///
-    /// Each such question needs a new key, so the probe tries only one key type of each class. In a probed
-    /// file, the table of that type applies to the whole class.
+    /// The probe tries only one key type of each class, because each of these questions needs a new key. In a
+    /// file from the probe, the table of that type therefore applies to the whole class.
     pub fn change_subject(&self, change: Change, kind: Kind) -> Subject {
         let subject = change(kind);
         if !self.device.table(subject).is_empty() || !self.device.is_probed() {
@@ -130,14 +136,16 @@ impl Twin {
     /// the template.
     fn matches_template(&self, rejection: Rejection, origin: Origin, template: &Attributes) -> Option<bool> {
         let is_match = match rejection.question {
-            // The probe tries only the default generator, and the device may have another for such keys.
-            // `check_mechanism` rejects the calls that do use the default generator.
+            // The probe tries only the default generator, but the device may have another for such keys. So
+            // this rejection is left to `check_mechanism`, which knows the call's mechanism. In a handwritten
+            // file, it applies to every generator.
             Question::PLAIN
                 if origin == Origin::Generate && rejection.code == ReturnCode::MECHANISM_INVALID =>
             {
                 !self.device.is_probed()
             }
-            // A device that rejects generic secrets may still accept them with the key type of an HMAC.
+            // `plain` matches every template, except one with an HMAC key type if the device accepts those
+            // despite rejecting generic secrets.
             Question::PLAIN => {
                 !(is_hmac(template) && self.device.accepts(rejection.subject, Keyword::HmacType))
             }
@@ -153,7 +161,7 @@ impl Twin {
         Some(is_match)
     }
 
-    /// Returns whether templates have all settings of a question about [`Subject::Together`].
+    /// Returns whether the templates contain all settings of a question about [`Subject::Together`].
     fn has_combination(
         &self,
         question: Question,
@@ -165,30 +173,32 @@ impl Twin {
             return has_setting(templates, first) && has_setting(templates, second);
         }
 
-        // The only other question about combinations is `all`.
-        let permissions = self.device.permissions(origin, kind);
-        permissions.len() > 1 && permissions.into_iter().all(|setting| has_setting(templates, setting))
+        // The only other question is `all`, which combines every permissive setting that works on its own.
+        let settings = self.device.permissive_settings(origin, kind);
+        settings.len() > 1 && settings.into_iter().all(|setting| has_setting(templates, setting))
     }
 
     /// Returns whether an attribute must be removed from the template of a new object.
     fn must_drop(&self, object: &NewObject, attribute: A, question: Question) -> bool {
         let device_answer = self.device.effective(object.template_subject, question);
         let standard_answer = self.standard.get(object.template_subject, question);
-        let reading = Question::Attribute(attribute);
+        let read_question = Question::Attribute(attribute);
 
         match (device_answer, standard_answer) {
-            // The cluster would reject a call that succeeds on the device.
+            // The cluster would reject an attribute that the device accepts, so it's dropped unless it
+            // protects the object.
             (Some(Answer::Ok | Answer::Ignored), Some(Answer::Rejected(_))) => {
-                // A restriction is moot if the object doesn't have the attribute at all, as with `SIGN=false`
-                // on a public key, or `SENSITIVE=true` on a certificate.
+                // Even a restriction can be dropped if the cluster's object doesn't have that attribute, as
+                // with `SIGN=false` on a public key, or `SENSITIVE=true` on a certificate.
                 let may_be_moot = !object.kind.has_secret() || matches!(question, Question::Flag(_, false));
                 !self.must_keep(question)
-                    || (may_be_moot && is_error(self.standard.get(object.default_subject, reading)))
+                    || (may_be_moot && is_error(self.standard.get(object.default_subject, read_question)))
             }
-            // If the device never lets an attribute be read, the attribute only looks ignored, and may still
-            // take effect.
+            // The device ignores the attribute, so it's dropped. But the probe also records `ignored` if it
+            // couldn't read the attribute back. Such an attribute may still take effect, so it's kept.
             (Some(Answer::Ignored), Some(Answer::Ok)) => {
-                !self.must_keep(question) && !is_error(self.device.effective(object.default_subject, reading))
+                !self.must_keep(question)
+                    && !is_error(self.device.effective(object.default_subject, read_question))
             }
             _ => false,
         }
@@ -212,7 +222,8 @@ impl Twin {
 
     /// Adds the device's default for each unset flag whose default differs from the cluster's.
     fn add_defaults(&self, object: &NewObject, template: &mut Attributes, inherited: &Attributes) {
-        // The cluster allows `CKA_ALWAYS_AUTHENTICATE` only on private objects.
+        // The cluster allows `CKA_ALWAYS_AUTHENTICATE` only on private objects, so the device's default for
+        // `CKA_PRIVATE` isn't applied to such a template.
         let must_be_private = template.bool(A::ALWAYS_AUTHENTICATE) == Some(true);
 
         for &attribute in A::ALL {
@@ -241,7 +252,7 @@ impl Twin {
     ) -> impl Iterator<Item = Question> {
         let curve = Curve::ALL.iter().find(|curve| template.bytes(A::EC_PARAMS) == Some(curve.der()));
         let questions = [
-            key_size(kind, template).and_then(|size| self.nearest_size(subject, size)),
+            key_size(kind, template).and_then(|size| self.nearest_size_question(subject, size)),
             curve.copied().map(Question::Curve),
             public_exponent(template).map(|exponent| Question::Number(Measure::Exponent, exponent)),
             template.ulong(A::PARAMETER_SET).map(|set| Question::Number(Measure::ParameterSet, set)),
@@ -249,11 +260,12 @@ impl Twin {
         questions.into_iter().flatten()
     }
 
-    /// Returns the question about the nearest size that has an answer.
+    /// Returns the question about the listed size that is nearest to `size`. A file lists only some sizes,
+    /// and the answer for each also covers the sizes around it.
     ///
-    /// The sizes in the `standard` profile's table count, too. Otherwise, a handwritten file that rejects a
-    /// single size would reject all sizes.
-    fn nearest_size(&self, subject: Subject, size: u64) -> Option<Question> {
+    /// The sizes in the `standard` profile's table count as listed, too. Otherwise, a handwritten file that
+    /// rejects a single size would reject all sizes.
+    fn nearest_size_question(&self, subject: Subject, size: u64) -> Option<Question> {
         if self.standard.table(subject).is_empty() {
             return Some(Question::Size(size));
         }
@@ -270,9 +282,9 @@ impl Twin {
 /// An object that is about to be created, with the subjects whose tables apply to it.
 struct NewObject {
     kind: Kind,
-    /// The [`Subject::Template`] that says which attributes its template can have.
+    /// The [`Subject::Template`] whose table says which attributes the object's template can have.
     template_subject: Subject,
-    /// The [`Subject::Default`] that has the default values of its attributes.
+    /// The [`Subject::Default`] whose table has the default values of the object's attributes.
     default_subject: Subject,
 }
 
@@ -285,7 +297,7 @@ fn is_hmac(template: &Attributes) -> bool {
 }
 
 fn has_setting(templates: &[(Kind, &mut Attributes)], setting: Setting) -> bool {
-    let (_, template) = &templates[setting.position(templates.len())];
+    let (_, template) = &templates[setting.template_index(templates.len())];
     template.bool(setting.attribute()) == Some(setting.value)
 }
 
@@ -318,7 +330,8 @@ fn public_exponent(template: &Attributes) -> Option<u64> {
     Some(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
 }
 
-/// Removes the attributes for which `predicate` is true. It gets each attribute with the question about it.
+/// Removes the attributes for which `predicate` is true. The predicate receives each attribute's type, and
+/// the question that matches the attribute with its value.
 fn remove_if(template: &mut Attributes, mut predicate: impl FnMut(A, Question) -> bool) {
     let mut removed = Vec::new();
     for (attribute, value) in template.iter() {

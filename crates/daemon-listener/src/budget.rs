@@ -1,9 +1,9 @@
 //! Limits the total memory that all connections use for messages.
 //!
 //! A connection's buffers can grow to the maximum length of a frame, and a client needs no login to connect.
-//! Buffers larger than [`FREE_BUFFERS`] therefore count against a budget that all connections share. When the
-//! budget is exhausted, a connection waits for memory, and is closed if the wait times out. Connections
-//! without a logged-in user can use only half of the budget.
+//! Buffers larger than [`FREE_BUFFERS`] bytes therefore count against a budget that all connections share.
+//! When the budget is exhausted, a connection waits for memory, and is closed if the wait times out.
+//! Connections without a logged-in user can use only half of the budget.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -15,7 +15,8 @@ use strongroom_model::limits::{FREE_BUFFERS, MAX_BUFFERS};
 const RESERVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often a thread that waits for memory checks whether its connection was closed.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// A connection without a logged-in user can fill the budget only up to its size divided by this number.
+/// For a connection without a logged-in user, the budget's size is divided by this number. The rest is kept
+/// for logged-in users.
 const UNAUTHENTICATED_DIVISOR: usize = 2;
 
 /// The memory that a daemon allows for the message buffers of all connections, in bytes.
@@ -31,6 +32,7 @@ pub(crate) struct Budget {
 #[derive(Debug)]
 pub(crate) struct Reservation<'a> {
     budget: &'a Budget,
+    /// The reserved amount, in bytes.
     held: usize,
 }
 
@@ -50,7 +52,7 @@ impl Budget {
         Reservation { budget: self, held: 0 }
     }
 
-    /// Returns whether `used` bytes are enough to make idle connections free their buffers.
+    /// Returns whether so much of the budget is `used` that idle connections should free their buffers.
     const fn is_under_pressure(&self, used: usize) -> bool {
         used > self.max / 2
     }
@@ -108,7 +110,8 @@ impl Reservation<'_> {
 
     /// Sets the reservation to the actual size of the connection's buffers, even if that exceeds the budget.
     ///
-    /// Returns whether memory is scarce, so that the connection should free its buffers while it's idle.
+    /// Returns whether the connection should free its buffers while it's idle. That is the case if its
+    /// buffers count against the budget and more than half of the budget is in use.
     pub(crate) fn record_usage(&mut self, size: usize) -> bool {
         let charged = charged_size(size);
         if charged == self.held {

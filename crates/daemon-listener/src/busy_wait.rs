@@ -4,12 +4,12 @@
 //! sent a reply therefore polls its connection briefly before it blocks. The thread polls only if all of the
 //! following conditions hold:
 //!
-//! - No other connection is active. That is the case if the daemon is executing no other request, and its
-//!   last [`MIN_STREAK`] requests all came from this connection. [`MIN_RESUMED_STREAK`] requests are enough
-//!   if the connection's previous streak was complete. With several active clients, the cores stay awake
-//!   anyway, and polling would take CPU time from those clients.
+//! - No other connection is active: the daemon is executing no other request, and this connection has a long
+//!   enough *streak*, which is a run of requests without a request from another connection in between. With
+//!   several active clients, the cores stay awake anyway, and polling would take CPU time from those clients.
 //! - The machine has a second core, on which the client can run.
-//! - No other thread has recently needed the core of a polling thread.
+//! - No other thread has recently needed the core of a polling thread. Such preemptions add up to a
+//!   daemon-wide *cooldown*, during which no thread polls.
 //! - Recent polls were successful. After a poll that times out, the thread skips the next poll. Each further
 //!   timeout doubles the number of skipped polls, up to [`MAX_SKIPPED_POLLS`]. A successful poll resets that
 //!   number.
@@ -23,21 +23,21 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use strongroom_os::spin::{Spinner, was_preempted};
 
-/// The number of consecutive requests after which a connection counts as the only active one.
+/// The length of the streak after which a connection counts as the only active one.
 const MIN_STREAK: u32 = 32;
-/// The number of consecutive requests that a connection needs to resume polling, if another connection
-/// interrupted it after a streak of [`MIN_STREAK`] requests.
+/// The shorter streak that is enough to resume polling after an interruption. It applies if the connection
+/// had reached [`MIN_STREAK`] before another connection's request interrupted it.
 const MIN_RESUMED_STREAK: u32 = 2;
 /// The maximum duration of one busy-wait.
 const POLL_TIMEOUT: Duration = Duration::from_micros(60);
 /// The maximum number of polls that a connection skips after a poll has timed out.
 const MAX_SKIPPED_POLLS: u32 = 256;
-/// The gap between two read attempts from which a thread assumes that another thread has used its core. The
-/// thread then stops polling: a thread that yields gets its core back only after the scheduler's time slice,
-/// whereas a blocked thread is woken immediately.
+/// If two read attempts are at least this far apart, a thread assumes that another thread has used its core,
+/// and stops polling. Blocking is faster on a contended core: a thread that yields gets its core back only
+/// after the scheduler's time slice, whereas a blocked thread is woken immediately.
 const PREEMPTION_GAP: Duration = Duration::from_micros(40);
-/// The gap between two read attempts from which the other thread must have had a full time slice. Shorter
-/// gaps are mostly caused by the kernel's own work.
+/// If two read attempts are at least this far apart, another thread has had a full time slice. Shorter gaps
+/// are mostly caused by the kernel's own work, so they don't extend the cooldown.
 const TIME_SLICE: Duration = Duration::from_micros(500);
 /// Each gap of at least [`TIME_SLICE`] extends the daemon's cooldown by this multiple of the gap's length.
 const COOLDOWN_FACTOR: u32 = 32;
@@ -49,7 +49,7 @@ const TOLERATED_COOLDOWN: Duration = Duration::from_millis(64);
 #[derive(Debug)]
 pub(crate) struct Activity {
     has_spare_core: bool,
-    next_id: AtomicU64,
+    next_connection_id: AtomicU64,
     /// The end of the cooldown, which grows whenever another thread takes the core of a polling thread.
     cooldown_end: Mutex<Option<Instant>>,
     counters: ActivityCounters,
@@ -60,7 +60,7 @@ pub(crate) struct Activity {
 #[repr(align(128))]
 struct ActivityCounters {
     /// The ID of the connection that received the most recent request.
-    last_id: AtomicU64,
+    last_connection_id: AtomicU64,
     /// The number of connections that are executing a request.
     in_flight: AtomicUsize,
 }
@@ -75,7 +75,7 @@ impl Activity {
     fn with_cores(cores: usize) -> Self {
         Self {
             has_spare_core: cores > 1,
-            next_id: AtomicU64::new(1),
+            next_connection_id: AtomicU64::new(1),
             cooldown_end: Mutex::default(),
             counters: ActivityCounters::default(),
         }
@@ -83,8 +83,15 @@ impl Activity {
 
     /// Creates the busy-waiting state for a new connection.
     pub(crate) fn waiter(&self) -> Waiter<'_> {
-        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        Waiter { activity: self, id, streak: 0, required_streak: MIN_STREAK, polls_to_skip: 0, penalty: 1 }
+        let connection_id = self.next_connection_id.fetch_add(1, Ordering::Relaxed);
+        Waiter {
+            activity: self,
+            connection_id,
+            streak: 0,
+            required_streak: MIN_STREAK,
+            polls_to_skip: 0,
+            penalty: 1,
+        }
     }
 
     /// Returns whether the remaining cooldown is short enough for threads to poll.
@@ -106,8 +113,8 @@ impl Activity {
 #[derive(Debug)]
 pub(crate) struct Waiter<'a> {
     activity: &'a Activity,
-    id: u64,
-    /// How many consecutive requests of the daemon came from this connection, capped at [`MIN_STREAK`].
+    connection_id: u64,
+    /// The length of the connection's current streak, capped at [`MIN_STREAK`].
     streak: u32,
     /// The length that `streak` must reach before the connection polls.
     required_streak: u32,
@@ -123,14 +130,14 @@ pub(crate) struct InFlight<'a>(&'a ActivityCounters);
 
 impl<'a> Waiter<'a> {
     /// Records that a request has arrived. The caller drops the guard once the node has executed this request
-    /// and the rest of its batch.
+    /// and the rest of its batch (the requests that arrived together with it).
     pub(crate) fn start_request(&mut self) -> InFlight<'a> {
         let counters = &self.activity.counters;
         counters.in_flight.fetch_add(1, Ordering::Relaxed);
 
-        // A request of another connection has ended this connection's streak.
-        if counters.last_id.load(Ordering::Relaxed) != self.id {
-            counters.last_id.store(self.id, Ordering::Relaxed);
+        // If the previous request came from another connection, this request starts a new streak.
+        if counters.last_connection_id.load(Ordering::Relaxed) != self.connection_id {
+            counters.last_connection_id.store(self.connection_id, Ordering::Relaxed);
             self.required_streak = if self.streak < MIN_STREAK { MIN_STREAK } else { MIN_RESUMED_STREAK };
             self.streak = 0;
         }
@@ -153,7 +160,7 @@ impl<'a> Waiter<'a> {
         &mut self,
         mut try_read: impl FnMut() -> io::Result<Option<usize>>,
     ) -> Option<io::Result<usize>> {
-        if !self.should_poll() {
+        if !self.decide_whether_to_poll() {
             return None;
         }
 
@@ -175,6 +182,7 @@ impl<'a> Waiter<'a> {
 
             let gap = spinner.pause();
             if gap >= PREEMPTION_GAP {
+                // An interrupt or the hypervisor can also cause a gap, which mustn't extend the cooldown.
                 if was_preempted() {
                     self.activity.record_preemption(started + spinner.elapsed(), gap);
                 }
@@ -196,9 +204,9 @@ impl<'a> Waiter<'a> {
         self.penalty = (self.penalty * 2).min(MAX_SKIPPED_POLLS);
     }
 
-    /// Decides whether the connection polls for its next request. A poll that is skipped because of an
-    /// earlier timeout is deducted from `polls_to_skip`.
-    fn should_poll(&mut self) -> bool {
+    /// Decides whether the connection polls for its next request. Decrements `polls_to_skip` if that counter
+    /// is the reason not to poll.
+    fn decide_whether_to_poll(&mut self) -> bool {
         if self.streak < self.required_streak || !self.activity.has_spare_core || !self.is_alone() {
             return false;
         }
@@ -213,7 +221,8 @@ impl<'a> Waiter<'a> {
     /// Returns whether the daemon is executing no request, and its last request came from this connection.
     fn is_alone(&self) -> bool {
         let counters = &self.activity.counters;
-        counters.in_flight.load(Ordering::Relaxed) == 0 && counters.last_id.load(Ordering::Relaxed) == self.id
+        counters.in_flight.load(Ordering::Relaxed) == 0
+            && counters.last_connection_id.load(Ordering::Relaxed) == self.connection_id
     }
 }
 
@@ -243,32 +252,32 @@ mod tests {
             }
         };
         requests(&mut one, MIN_STREAK - 1);
-        assert!(!one.should_poll(), "so few don't make it lone");
+        assert!(!one.decide_whether_to_poll(), "so few don't make it lone");
         requests(&mut one, 1);
-        assert!(one.should_poll());
+        assert!(one.decide_whether_to_poll());
         requests(&mut two, 1);
-        assert!(!one.should_poll() && !two.should_poll());
+        assert!(!one.decide_whether_to_poll() && !two.decide_whether_to_poll());
         requests(&mut one, 1);
-        assert!(!one.should_poll());
+        assert!(!one.decide_whether_to_poll());
         requests(&mut one, 1);
-        assert!(one.should_poll(), "it was lone before");
+        assert!(one.decide_whether_to_poll(), "it was lone before");
         requests(&mut two, MIN_STREAK);
-        assert!(two.should_poll() && !one.should_poll());
+        assert!(two.decide_whether_to_poll() && !one.decide_whether_to_poll());
         requests(&mut one, MIN_STREAK - 1);
         requests(&mut two, 1);
         requests(&mut one, MIN_STREAK - 1);
-        assert!(!one.should_poll(), "another's came in between too soon");
+        assert!(!one.decide_whether_to_poll(), "another's came in between too soon");
 
         let busy = one.start_request();
         requests(&mut two, MIN_STREAK);
-        assert!(!two.should_poll(), "another request is being carried out");
+        assert!(!two.decide_whether_to_poll(), "another request is being carried out");
         drop(busy);
-        assert!(two.should_poll());
+        assert!(two.decide_whether_to_poll());
 
         let several = two.start_request();
         two.record_batched_request();
         drop(several);
-        assert!(!two.should_poll(), "many callers share the connection");
+        assert!(!two.decide_whether_to_poll(), "many callers share the connection");
 
         let now = Instant::now();
         for _ in 0..1000 {
@@ -282,7 +291,7 @@ mod tests {
         let single = Activity::with_cores(1);
         let mut lone = single.waiter();
         requests(&mut lone, MIN_STREAK);
-        assert!(!lone.should_poll());
+        assert!(!lone.decide_whether_to_poll());
     }
 
     #[test]
@@ -300,7 +309,7 @@ mod tests {
         let mut tried = Vec::new();
         for call in 0..40 {
             drop(waiter.start_request());
-            if waiter.should_poll() {
+            if waiter.decide_whether_to_poll() {
                 tried.push(call);
                 waiter.record_timeout();
             }

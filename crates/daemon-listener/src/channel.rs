@@ -1,4 +1,7 @@
 //! Reads and writes a client's connection, whether it uses a plain socket, TLS or shared memory.
+//!
+//! A connection that uses shared memory keeps its socket, which carries very long messages and reveals when
+//! the client has gone away. The shared memory's *data area* is a separate region for long payloads.
 
 use std::cell::{OnceCell, RefCell};
 use std::io::{self, Write};
@@ -44,11 +47,12 @@ impl<'a> Channel<'a> {
     /// Sends and receives all further messages through shared memory.
     pub(crate) fn switch_to_shared_memory(&self, mut memory_channel: PooledChannel) {
         memory_channel.set_write_timeout(Some(WRITE_TIMEOUT));
+        // `set` can't fail, because a client is offered shared memory only once.
         let _ = self.memory_channel.set(RefCell::new(memory_channel));
     }
 
-    /// Returns whether messages go through shared memory. If so, a read doesn't notice that the node has shut
-    /// down the socket.
+    /// Returns whether messages go through shared memory. If so, the client's messages keep arriving after
+    /// the node has shut down the socket for reading.
     pub(crate) fn uses_shared_memory(&self) -> bool {
         self.memory_channel.get().is_some()
     }
@@ -62,7 +66,8 @@ impl<'a> Channel<'a> {
         self.stream.transport() == Transport::Unix
     }
 
-    /// Returns whether the client uses a loopback TCP port, which replaces the Unix socket in portable mode.
+    /// Returns whether the client uses a loopback TCP port, which replaces the Unix socket in portable mode
+    /// (on Windows and macOS).
     pub(crate) fn is_loopback(&self) -> bool {
         self.stream.transport() == Transport::Loopback
     }
@@ -76,8 +81,8 @@ impl<'a> Channel<'a> {
 
         let Some(tls) = &self.tls else { return self.stream.try_read(buffer) };
         match tls.borrow_mut().try_read(self.stream, buffer) {
-            // Each message carries its length, so a truncated message is detected without TLS's
-            // `close_notify`.
+            // A client may close its socket without TLS's `close_notify`, which counts as a normal end of the
+            // stream here. Truncation is still detected, because each message carries its length.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(Some(0)),
             read => read,
         }
@@ -85,7 +90,9 @@ impl<'a> Channel<'a> {
 
     /// Reads from the client, and blocks without a timeout until data arrives or the stream ends.
     pub(crate) fn read(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        // A plain socket has no buffer in user space, so a read before the wait would waste a system call.
+        // With a plain socket, wait before reading, because an immediate read would usually find nothing and
+        // waste a system call. TLS and shared memory are read first, because they may hold data in user
+        // space.
         if self.tls.is_none() && !self.uses_shared_memory() {
             self.wait(None)?;
         }
@@ -107,7 +114,8 @@ impl<'a> Channel<'a> {
     }
 
     /// Returns whether the client has stopped sending, because it has closed the connection or has given up
-    /// waiting for a reply.
+    /// waiting for a reply. A client gives up by shutting down its sending side, or by sending [`GOODBYE`] on
+    /// a loopback connection.
     pub(crate) fn has_given_up(&self) -> bool {
         self.stream.has_ended_sending() || (self.is_loopback() && self.stream.is_next(GOODBYE))
     }
@@ -156,6 +164,7 @@ impl<'a> Channel<'a> {
     /// Completes a request with the payload that the client has put into the shared memory's data area.
     ///
     /// If a logged-in user has sent a long payload, the data area also grows to fit the next such payload.
+    /// Clients without a login can't make it grow, because all connections share one limit on data areas.
     pub(crate) fn attach_payload(&self, request: &mut Request, is_authenticated: bool) -> io::Result<()> {
         let Some(memory_channel) = self.memory_channel.get() else { return Ok(()) };
 
@@ -187,8 +196,8 @@ impl<'a> Channel<'a> {
         memory_channel.borrow_mut().write_with_data(|| Some(self.stream), frame, data)
     }
 
-    /// Signals an orderly close, which tells the client that every executed request has had its reply. On a
-    /// Unix socket, closing the socket is signal enough.
+    /// Signals an orderly close, which tells the client that the node has replied to every request that it
+    /// has executed. A Unix socket needs no signal, because closing the socket has that meaning.
     pub(crate) fn finish(&self) {
         // Errors are ignored, because the client may already have closed the connection.
         let _ = match &self.tls {
@@ -197,8 +206,8 @@ impl<'a> Channel<'a> {
             None => self.write_all(&GOODBYE),
         };
 
-        // Windows discards unread data when a connection is reset, so the client needs time to read the
-        // signal.
+        // Closing the socket can reset the connection, and Windows then discards the data that the client
+        // hasn't read yet. So give the client time to read the signal.
         if strongroom_os::is_portable() {
             self.stream.linger(LINGER_TIMEOUT);
         }
@@ -207,6 +216,7 @@ impl<'a> Channel<'a> {
 
 impl Drop for Channel<'_> {
     fn drop(&mut self) {
+        // Wake a client that sleeps on the shared memory, so that it notices the closed socket without delay.
         if let Some(memory_channel) = self.memory_channel.get() {
             memory_channel.borrow().hang_up();
         }

@@ -1,4 +1,7 @@
 //! Tracks a cluster's clients for the operator: failed logins, rejected connections and protocol versions.
+//!
+//! A fault plan can remove the cluster's token from its slot. This module also records which processes have
+//! learned of the last such removal.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Instant;
@@ -9,19 +12,19 @@ use strongroom_wire::InstanceId;
 use crate::log_limiter::LogLimiter;
 use crate::peer::{Peer, Source};
 
-/// The maximum number of incidents that are kept, for failed logins and for rejections each.
+/// The maximum number of incidents in each [`IncidentLog`].
 const MAX_INCIDENTS: usize = 32;
 /// The maximum length of an incident's user name or reason, in characters.
 const MAX_DETAIL_CHARS: usize = 300;
 
-/// The clients of those nodes of a cluster that run on this machine.
+/// The clients that connect to a cluster's nodes on this machine.
 #[derive(Debug, Default)]
 pub struct Clients {
     failed_logins: Mutex<IncidentLog>,
     rejections: Mutex<IncidentLog>,
     /// The connected processes, keyed by their instance ID and protocol version.
     processes: Mutex<HashMap<(InstanceId, u16), ConnectedProcess>>,
-    failed_login_log: LogLimiter,
+    failed_login_limiter: LogLimiter,
 }
 
 /// A group of identical failures that came from one host, or from one program of a local user.
@@ -40,8 +43,8 @@ pub struct Incident {
 #[derive(Debug, Default)]
 struct ConnectedProcess {
     connections: usize,
-    /// When the process last queried the time of the token's last removal, in microseconds since 1970. Only
-    /// PKCS#11 modules send that query.
+    /// When the process last asked whether the token had been removed, in microseconds since 1970. Only
+    /// PKCS#11 modules send that query (`Request::LastRemoval`).
     removal_queried_at: Option<u64>,
 }
 
@@ -93,7 +96,8 @@ impl Clients {
     /// Records a failed login, and writes a rate-limited warning to the log.
     pub(crate) fn record_failed_login(&self, cluster: &str, peer: &Peer, user: &str) {
         record_incident(&self.failed_logins, peer, user);
-        self.failed_login_log.warn(format_args!("cluster {cluster}: a login of {user} failed, from {peer}"));
+        self.failed_login_limiter
+            .warn(format_args!("cluster {cluster}: a login of {user} failed, from {peer}"));
     }
 
     pub(crate) fn record_rejection(&self, peer: &Peer, reason: &str) {
@@ -107,15 +111,16 @@ impl Clients {
         ClientRegistration { clients: self, key }
     }
 
-    /// Records that a process has queried the token's last removal, and so knows of all removals up to `now`.
+    /// Records that a process has queried the token's last removal, and so knows of all removals up to `now`,
+    /// in microseconds since 1970.
     pub(crate) fn record_removal_query(&self, instance: InstanceId, protocol: u16, now: u64) {
         if let Some(process) = self.processes.lock().get_mut(&(instance, protocol)) {
             process.removal_queried_at = process.removal_queried_at.max(Some(now));
         }
     }
 
-    /// Returns whether a process last queried the token's removals before the removal at `removed_at`.
-    /// Returns false for a process that has never sent that query.
+    /// Returns whether the token was removed, at `removed_at`, after a process had sent its latest query
+    /// about removals. Returns false for a process that has never sent that query.
     pub(crate) fn has_missed_removal(&self, instance: InstanceId, protocol: u16, removed_at: u64) -> bool {
         let processes = self.processes.lock();
         let queried_at = processes.get(&(instance, protocol)).and_then(|process| process.removal_queried_at);
@@ -142,8 +147,9 @@ impl Drop for ClientRegistration<'_> {
     }
 }
 
-/// Adds a failure to the front of a log, and merges it with earlier identical failures of the same source.
+/// Adds a failure to the front of a log, and merges it with earlier identical failures from the same source.
 fn record_incident(log: &Mutex<IncidentLog>, peer: &Peer, detail: &str) {
+    // A client can influence the detail, which is later printed to the operator's terminal.
     let detail: String =
         detail.chars().filter(|character| !character.is_control()).take(MAX_DETAIL_CHARS).collect();
     let source = peer.source();

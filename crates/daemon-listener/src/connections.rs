@@ -15,9 +15,9 @@ pub struct Connections {
     registry: Mutex<Registry>,
     /// Notified whenever a connection is removed from the registry.
     removed: Condvar,
-    /// Whether the node has stopped reading requests.
+    /// Whether the node has stopped reading requests, through [`Self::close`] or [`Self::sever`].
     closed: AtomicBool,
-    /// Whether the node has also stopped sending replies.
+    /// Whether the node has also stopped sending replies, through [`Self::sever`].
     severed: AtomicBool,
 }
 
@@ -53,7 +53,7 @@ impl Connections {
     ///
     /// # Errors
     ///
-    /// Hands the stream back if the node already has `limit` connections, or is stopping.
+    /// Returns the stream if the node already has `limit` connections, or is stopping.
     pub(crate) fn try_add(self: &Arc<Self>, stream: Stream, limit: usize) -> Result<ConnectionGuard, Stream> {
         let mut registry = self.registry.lock();
         if self.is_closed() || registry.entries.len() >= limit {
@@ -81,8 +81,8 @@ impl Connections {
     /// Stops reading from all clients.
     ///
     /// The node still responds to requests that clients have already sent. Over shared memory, the node
-    /// responds only to requests that it has started to read. A client that sends another request gets an
-    /// error, and so knows that the request wasn't executed.
+    /// responds only to requests that it has started to read. Any later request fails with an error from
+    /// which the client can tell that the request wasn't executed.
     pub(crate) fn close(&self) {
         self.shut_down(Shutdown::Read);
     }
@@ -94,6 +94,7 @@ impl Connections {
     }
 
     fn shut_down(&self, how: Shutdown) {
+        // The flag is set under the lock, so that `try_add` can't register a connection that the loop misses.
         let registry = self.registry.lock();
         self.closed.store(true, Ordering::Release);
         for entry in registry.entries.values() {
@@ -124,8 +125,8 @@ impl ConnectionGuard {
     }
 
     pub(crate) fn count_request(&self) {
-        // Only this connection's thread writes the counter, so a separate load and store can't lose an
-        // update.
+        // A plain load and store are cheaper than `fetch_add`. They can't lose an update, because only this
+        // connection's thread writes the counter.
         let requests = &self.entry.requests;
         requests.store(requests.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
     }

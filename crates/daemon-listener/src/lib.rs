@@ -53,8 +53,9 @@ pub use shared_state::SharedState;
 pub use tls::{AcceptError, TlsPolicy};
 pub use token_policy::TokenPolicy;
 
-/// The stack size of a connection's thread, in bytes. Generating an RSA-8192 key and checking a password each
-/// need less than a sixteenth of this size. Only the pages that a thread touches take up memory.
+/// The stack size of a connection's thread, in bytes. The size is generous: generating an RSA-8192 key and
+/// checking a password each need less than a sixteenth of it. Pages that a thread never touches take no
+/// memory.
 const THREAD_STACK_SIZE: usize = 256 * 1024;
 /// How long a listener waits before it accepts the next client when the system has run out of file
 /// descriptors or threads.
@@ -78,14 +79,14 @@ struct ListenerContext {
     connections: Arc<Connections>,
     handshakes: Handshakes,
     shared: Arc<SharedState>,
-    disconnect_log: LogLimiter,
+    disconnect_limiter: LogLimiter,
 }
 
 impl Listener {
     /// Starts listening at the local socket `path`.
     ///
-    /// The caller must hold the lock of the home directory. A socket that already exists at `path` was
-    /// therefore left behind by a dead daemon.
+    /// The caller must hold the lock on the daemon's home directory. A socket that already exists at `path`
+    /// was therefore left behind by a dead daemon, and is replaced.
     pub fn start(
         cluster: &str,
         node: &Arc<Node>,
@@ -93,6 +94,7 @@ impl Listener {
         interceptor: &Arc<Interceptor>,
         shared: &Arc<SharedState>,
     ) -> Result<Self, HomeError> {
+        // Only a daemon in SoftHSM mode has a token policy. Its nodes must follow SoftHSM's rules.
         if let Some(policy) = shared.token_policy.get() {
             node.replace_softhsm(Arc::clone(&policy.host));
         }
@@ -104,10 +106,11 @@ impl Listener {
             connections: Arc::default(),
             handshakes: Handshakes::default(),
             shared: Arc::clone(shared),
-            disconnect_log: LogLimiter::default(),
+            disconnect_limiter: LogLimiter::default(),
         });
 
-        // The clusters behind KMS and Private CA have no client other than the daemon itself.
+        // The clusters that hold the keys of KMS and Private CA have no client other than the daemon itself,
+        // so other users get no access to their sockets.
         let access = if is_service_cluster(cluster) { Access::Owner } else { Access::Everybody };
         let local = socket::Listener::local(path, access)
             .and_then(|listener| {
@@ -117,7 +120,8 @@ impl Listener {
         Ok(Self { context, local: Some(local), tls: None })
     }
 
-    /// Starts listening for TLS clients. Does nothing if the node already does so, or has stopped.
+    /// Starts listening for TLS clients. Does nothing if the node is already listening for them, or has
+    /// stopped.
     pub fn start_tls(&mut self, address: SocketAddrV4, tls_policy: &Arc<TlsPolicy>) -> Result<(), HomeError> {
         if self.is_local_only() {
             let listening = tls::listen(address, &self.context, tls_policy)
@@ -155,8 +159,8 @@ impl Listener {
     fn shut_down(&mut self, close_connections: impl Fn(&Connections)) {
         let Some(local) = self.local.take() else { return };
 
-        // The socket file goes first. A client whose connection closes then finds no socket, which tells the
-        // client that the node has stopped.
+        // Remove the socket file before closing the connections. A client that tries to reconnect then finds
+        // no socket, and so learns that the node has stopped.
         local.remove_file();
         self.tls = None;
         close_connections(&self.context.connections);
@@ -228,6 +232,7 @@ impl ListenerContext {
 
     /// Serves a client until its connection closes, and logs the cause if that wasn't an orderly close.
     fn serve(&self, guard: &ConnectionGuard, channel: &Channel<'_>, peer: &Arc<Peer>) {
+        // The clients of the clusters behind KMS and Private CA are the daemon itself, not applications.
         if !is_service_cluster(&self.interceptor.cluster.name) {
             self.shared.is_used.store(true, Ordering::Relaxed);
         }
@@ -263,14 +268,14 @@ impl ListenerContext {
 
     /// Logs that the system had no resources for a client, and delays the next attempt to accept one.
     fn back_off(&self, reason: &str) {
-        self.disconnect_log.warn(format_args!("node {}: a client was disconnected: {reason}", self.name));
+        self.disconnect_limiter.warn(format_args!("node {}: a client was disconnected: {reason}", self.name));
         sleep(EXHAUSTION_DELAY);
     }
 
     /// Logs why a client was rejected or disconnected, with the client's address or process. The number of
     /// these log lines is rate-limited.
     fn log_disconnect(&self, peer: &Peer, reason: &str) {
-        self.disconnect_log
+        self.disconnect_limiter
             .warn(format_args!("node {}: a client was disconnected: {reason}; from {peer}", self.name));
     }
 

@@ -10,7 +10,9 @@ use strongroom_os::socket::{PeerProcess, Stream, Transport};
 /// The identity of a client, as the kernel reports it.
 #[derive(Debug)]
 pub(crate) enum Peer {
+    /// A client that connects over TLS, possibly from another machine.
     Tcp(SocketAddr),
+    /// A local process.
     Unix {
         /// The process ID, or 0 for a process outside the daemon's PID namespace.
         pid: i32,
@@ -18,10 +20,12 @@ pub(crate) enum Peer {
         /// The name of the process, which is looked up on first use.
         program: OnceLock<String>,
     },
+    /// A local client whose process the operating system doesn't report.
     Unknown,
 }
 
-/// The part of a client's identity that stays the same when the application reconnects or restarts.
+/// The part of a client's identity that stays the same when the application reconnects or restarts. Repeated
+/// failures are grouped by it.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     Host(IpAddr),

@@ -14,6 +14,7 @@ const MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// messages, so the caller has to tell the reader where each message starts.
 pub(crate) struct Reader<'a> {
     channel: &'a Channel<'a>,
+    /// Decides whether to busy-wait for the next message before blocking.
     waiter: Waiter<'a>,
     state: State,
 }
@@ -44,7 +45,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Prepares for the next message, whose first byte may take any time to arrive.
-    pub(crate) fn await_message(&mut self) {
+    pub(crate) fn reset_for_next_message(&mut self) {
         self.state = State::Idle;
     }
 
@@ -53,6 +54,7 @@ impl<'a> Reader<'a> {
         self.state = State::Deadline(Instant::now() + timeout);
     }
 
+    /// Reads at least one byte, or the end of the stream. Fails with `TimedOut` if `deadline` passes first.
     fn read_before(&self, deadline: Instant, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             if let Some(len) = self.channel.try_read(buffer)? {
@@ -116,7 +118,7 @@ mod tests {
         assert_eq!(reader.read(&mut buffer).unwrap_err().kind(), io::ErrorKind::TimedOut);
         assert!(start.elapsed() < Duration::from_secs(5));
 
-        reader.await_message();
+        reader.reset_for_next_message();
         drop(near);
         assert_eq!(reader.read(&mut buffer).unwrap(), 0);
     }

@@ -1,7 +1,11 @@
-//! Buffers the latest calls that PKCS#11 modules report, for `strongroom trace record`, and maintains the
-//! watch page: the shared memory that tells local modules which calls the daemon needs to know about.
+//! Buffers the latest calls that PKCS#11 modules report, for `strongroom trace record`.
 //!
-//! A recording needs no explicit stop. It expires when no command has fetched calls for a few seconds.
+//! That command polls for new calls. A recording needs no explicit stop: it expires when no command has
+//! fetched calls for a few seconds.
+//!
+//! This module also maintains the *watch page*, a small file that all local PKCS#11 modules map into memory.
+//! The page tells them whether the daemon has a fault plan or is recording, and thus needs to know about
+//! their calls. `strongroom_wire` defines the page's layout.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -21,7 +25,8 @@ use crate::faults::plan::RunningPlan;
 
 /// The maximum total size of the buffered calls, in bytes.
 const MAX_BUFFER_BYTES: usize = 32 * 1024 * 1024;
-/// The maximum length of one call's JSON, in bytes. Longer lines are dropped, because no module writes them.
+/// The maximum length of one call's JSON, in bytes. A longer line is dropped, because no genuine module
+/// produces one.
 const MAX_LINE_BYTES: usize = 64 * 1024;
 /// How long a recording continues after a command last fetched calls.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,10 +44,10 @@ pub struct Recorder {
 struct CallBuffer {
     /// The buffered calls, oldest first.
     lines: VecDeque<Line>,
-    /// The total length of the text in `lines`.
-    bytes: usize,
+    /// The total length of the text in `lines`, in bytes.
+    text_len: usize,
     /// The sequence number that the next call will get.
-    next: u64,
+    next_number: u64,
     /// When a command last fetched calls.
     last_fetch: Option<Instant>,
 }
@@ -55,7 +60,7 @@ struct Line {
 
 /// A batch of calls from a recording.
 #[derive(Debug)]
-pub struct Recorded {
+pub struct CallBatch {
     /// The calls, each as one line of JSON.
     pub lines: Vec<String>,
     /// The sequence number at which the next batch starts.
@@ -65,10 +70,12 @@ pub struct Recorded {
 }
 
 impl Recorder {
-    /// Creates the watch page, a file beside the nodes' sockets that all local modules map into memory.
+    /// Creates the watch page, in the directory of the nodes' sockets. The daemon must call this method once
+    /// at startup, because the methods that write to the page panic without it.
     pub fn publish(&self, home: &Home) -> Result<(), HomeError> {
         let path = home.sockets().join(WATCH_FILE);
         let page = SharedWords::create(&path).map_err(|error| HomeError::io("create", &path, error))?;
+        // This flag is always set. Older modules report the calls that they reject only if they see it.
         page.get(FLAGS_WORD).store(ACCEPTS_REFUSALS, Ordering::Relaxed);
         let _ = self.page.set(page);
         Ok(())
@@ -79,7 +86,8 @@ impl Recorder {
         self.page().get(FLAGS_WORD).fetch_add(NEXT_PLAN, Ordering::Relaxed);
     }
 
-    /// Lists in the watch page the functions for which modules must send a call notification.
+    /// Updates the watch page's list of functions. Modules notify the daemon before each call of those
+    /// functions.
     ///
     /// `current_plans` returns the plans of all clusters. It runs under a lock, so that the page always ends
     /// up with the latest plans.
@@ -92,7 +100,7 @@ impl Recorder {
             plans.iter().map(|plan| plan.evaluator.plan().watched_functions()).collect();
         if let Some(functions) = &functions {
             let mut words = [0; FUNCTION_WORDS.end];
-            // Plans also name AWS calls, which no module makes.
+            // Build a bitmap of the functions. `Function::named` skips AWS operations, which no module calls.
             for (index, mask) in
                 functions.iter().flatten().copied().filter_map(Function::named).map(function_bit)
             {
@@ -141,7 +149,8 @@ impl Recorder {
 
     /// Appends a call that a module has reported to the recording, if one is in progress.
     pub(crate) fn add(&self, cluster: &str, record: &CallRecord) {
-        if let Ok(text) = serde_json::to_string(&CallLine(record, None)) {
+        let saved_stack = None;
+        if let Ok(text) = serde_json::to_string(&CallLine(record, saved_stack)) {
             self.add_line(cluster, text);
         }
     }
@@ -154,27 +163,27 @@ impl Recorder {
         }
 
         let mut buffer = self.buffer.lock();
-        buffer.bytes += text.len();
-        buffer.next += 1;
+        buffer.text_len += text.len();
+        buffer.next_number += 1;
         buffer.lines.push_back(Line { cluster: cluster.to_owned(), text });
 
-        while buffer.bytes > MAX_BUFFER_BYTES
+        while buffer.text_len > MAX_BUFFER_BYTES
             && let Some(oldest) = buffer.lines.pop_front()
         {
-            buffer.bytes -= oldest.text.len();
+            buffer.text_len -= oldest.text.len();
         }
     }
 
     /// Starts the recording or keeps it alive, and returns up to `max_calls` calls of a cluster.
     ///
     /// `from` is the sequence number of the first call to return. `None` skips all buffered calls.
-    pub fn follow(&self, cluster: &str, from: Option<u64>, max_calls: usize) -> Recorded {
+    pub fn follow(&self, cluster: &str, from: Option<u64>, max_calls: usize) -> CallBatch {
         let mut buffer = self.buffer.lock();
         buffer.last_fetch = Some(Instant::now());
         self.set_flag(IS_RECORDED, true);
 
-        let oldest = buffer.next - buffer.lines.len() as u64;
-        let requested = from.unwrap_or(buffer.next).min(buffer.next);
+        let oldest = buffer.next_number - buffer.lines.len() as u64;
+        let requested = from.unwrap_or(buffer.next_number).min(buffer.next_number);
         let start = requested.max(oldest);
 
         let mut next = start;
@@ -189,7 +198,7 @@ impl Recorder {
             }
         }
 
-        Recorded { lines, next, lost: start - requested }
+        CallBatch { lines, next, lost: start - requested }
     }
 
     /// Stops the recording and frees its buffer if no command has fetched calls for five seconds.
@@ -197,7 +206,7 @@ impl Recorder {
         let mut buffer = self.buffer.lock();
         if buffer.last_fetch.is_some_and(|fetched| fetched.elapsed() > IDLE_TIMEOUT) {
             self.set_flag(IS_RECORDED, false);
-            *buffer = CallBuffer { next: buffer.next, ..CallBuffer::default() };
+            *buffer = CallBuffer { next_number: buffer.next_number, ..CallBuffer::default() };
         }
     }
 }

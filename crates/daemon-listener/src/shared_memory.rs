@@ -1,5 +1,8 @@
 //! Creates the shared memory through which local clients exchange messages with a node, and limits its total
 //! size.
+//!
+//! Each connection gets a *channel* of a fixed size for its messages. Long payloads go through the channel's
+//! *data area*, which starts empty and grows on demand.
 
 use std::io::{self, Read};
 use std::ops::{Deref, DerefMut};
@@ -14,6 +17,8 @@ use crate::channel::Channel;
 /// The number of bytes by which a data area exceeds the request's payload. The reply uses the same area, and
 /// a cipher may add a tag, an IV or padding.
 const DATA_AREA_HEADROOM: usize = 4096;
+/// The byte with which a client accepts the offer of shared memory.
+const OFFER_ACCEPTED: u8 = 1;
 
 /// The daemon-wide limits on shared memory.
 #[derive(Debug)]
@@ -80,7 +85,8 @@ impl SharedMemoryPool {
 }
 
 impl PooledChannel {
-    /// Enlarges the data area to fit a payload of `len` bytes, if the pool's limit allows that size.
+    /// Enlarges the data area to fit a payload of `len` bytes. Does nothing if the payload exceeds the
+    /// maximum size of a data area, or if the pool's limit doesn't allow the new size.
     pub(crate) fn grow_data_area(&mut self, len: usize) {
         let capacity = (len + DATA_AREA_HEADROOM).min(DATA_CAPACITY);
         if len <= capacity && self.data_area_permit.grow_to(capacity) {
@@ -90,7 +96,7 @@ impl PooledChannel {
 
     /// Sends the encoded `Welcome` to the client, together with the file descriptor of the shared memory.
     ///
-    /// The client responds with a single byte. If that byte is 1, `channel` switches to the shared memory.
+    /// The client responds with a single byte. If it accepts, `channel` switches to the shared memory.
     pub(crate) fn offer(
         self,
         channel: &Channel<'_>,
@@ -98,11 +104,12 @@ impl PooledChannel {
         mut reader: impl Read,
     ) -> io::Result<()> {
         let sent = channel.stream().send_with(welcome, self.memory_channel.file())?;
+        // The descriptor travels with the first write, which may not have sent the whole message.
         channel.write_all(&welcome[sent..])?;
 
-        let mut accepted = [0];
-        reader.read_exact(&mut accepted)?;
-        if accepted == [1] {
+        let mut response = [0];
+        reader.read_exact(&mut response)?;
+        if response == [OFFER_ACCEPTED] {
             channel.switch_to_shared_memory(self);
         }
         Ok(())

@@ -15,18 +15,21 @@ use crate::token_policy::TokenPolicy;
 /// The daemon-wide limits, recordings and settings that apply to the connections of all nodes.
 #[derive(Debug, Default)]
 pub struct SharedState {
+    /// Tells a connection whether it's the only active one, and may therefore busy-wait for requests.
     pub(crate) activity: Activity,
+    /// The limit on the memory for message buffers.
     pub(crate) budget: Budget,
     pub(crate) memory_pool: SharedMemoryPool,
     /// The recording of the calls that PKCS#11 modules report.
     pub recorder: Recorder,
-    /// The clock that converts the timeline's monotonic times to system time.
+    /// The clock that converts the monotonic times of recorded calls to system time, for the web console.
     pub clock: Clock,
-    /// The users who may connect. The policy is set only if the daemon runs in SoftHSM mode.
+    /// The users who may connect. The policy is set only in SoftHSM mode, in which the daemon serves one of
+    /// SoftHSM's tokens.
     pub token_policy: OnceLock<TokenPolicy>,
     /// Whether an application has connected to a node or called an AWS API.
     pub is_used: AtomicBool,
-    /// Mirrors `measured_since.is_some()`, so that a request can check for measuring without a lock.
+    /// Mirrors `measured_since.is_some()`, so that a request can find out without a lock whether it's timed.
     is_measured: AtomicBool,
     measured_since: Mutex<Option<Moment>>,
 }

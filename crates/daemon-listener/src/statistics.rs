@@ -11,12 +11,13 @@ use strongroom_monitor::{OTHER_CODE, OperationMetrics};
 use strongroom_wire::Work;
 
 /// The upper bounds of the latency histogram's buckets, in microseconds.
-const BUCKETS: [u64; 14] =
+const BUCKET_BOUNDS_MICROS: [u64; 14] =
     [50, 100, 250, 500, 1000, 2500, 5000, 10_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 10_000_000];
 
-/// Each kind of work, with its value for the metrics' label `operation`. Every variant of [`Work`] needs an
-/// entry, because this table's length is the number of counters, which [`Statistics`] indexes by
-/// discriminant.
+/// Each kind of work, with the value of the metrics' `operation` label for it.
+///
+/// Every variant of [`Work`] needs an entry. [`Statistics`] has one set of counters per entry and indexes
+/// them by discriminant, so a missing entry would cause a panic.
 const OPERATIONS: [(Work, &str); 13] = [
     (Work::Records, "read"),
     (Work::Sign, "sign"),
@@ -34,6 +35,7 @@ const OPERATIONS: [(Work, &str); 13] = [
 ];
 
 /// Returns the kind of work under which the statistics count a call of the PKCS#11 function `name`.
+/// [`Work::Records`], which the metrics call `read`, is the catch-all.
 pub(crate) fn work_of(name: &str) -> Work {
     let Some(function) = Function::named(name) else { return Work::Records };
 
@@ -64,8 +66,8 @@ struct Counters {
     errors: Mutex<BTreeMap<&'static str, u64>>,
     /// The total duration of all requests, in microseconds.
     micros: AtomicU64,
-    /// The number of requests in each of the [`BUCKETS`]. The counts aren't cumulative.
-    buckets: [AtomicU64; BUCKETS.len()],
+    /// The number of requests in each bucket (see [`BUCKET_BOUNDS_MICROS`]). The counts aren't cumulative.
+    buckets: [AtomicU64; BUCKET_BOUNDS_MICROS.len()],
 }
 
 impl Statistics {
@@ -79,12 +81,13 @@ impl Statistics {
 
         // `CKR_SIGNATURE_INVALID` is a normal result of a verification, so it doesn't count as an error.
         if !matches!(code, ReturnCode::OK | ReturnCode::SIGNATURE_INVALID) {
-            // A fault plan can inject any number as a code. Codes without a name share one counter, because
-            // each counter becomes a time series in Prometheus.
+            // A fault plan can inject any number as a code. Codes without a name share one counter, so that
+            // they can't create an unbounded number of time series in Prometheus.
             *counters.errors.lock().entry(code.name().unwrap_or(OTHER_CODE)).or_default() += 1;
         }
 
-        if let Some(bucket) = BUCKETS.iter().position(|bound| micros <= *bound) {
+        // A request that exceeds the last bound has no bucket. The exporter derives `+Inf` from the total.
+        if let Some(bucket) = BUCKET_BOUNDS_MICROS.iter().position(|bound| micros <= *bound) {
             counters.buckets[bucket].fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -102,7 +105,7 @@ impl Statistics {
 impl Counters {
     fn snapshot(&self) -> OperationMetrics {
         let codes = self.errors.lock().clone();
-        let buckets = BUCKETS
+        let buckets = BUCKET_BOUNDS_MICROS
             .iter()
             .zip(&self.buckets)
             .map(|(bound, count)| (*bound as f64 / 1e6, count.load(Ordering::Relaxed)));

@@ -77,7 +77,7 @@ pub(crate) fn listen(
     context: &Arc<ListenerContext>,
     tls_policy: &Arc<TlsPolicy>,
 ) -> io::Result<Listening> {
-    let (listener, _) = Listener::tcp(address)?;
+    let (listener, _port) = Listener::tcp(address)?;
     let tls_policy = Arc::clone(tls_policy);
     let thread_name = format!("{}-tls", context.name);
     context.spawn_acceptor(listener, thread_name, move |context, stream| accept(stream, context, &tls_policy))
@@ -95,9 +95,11 @@ fn accept(stream: Stream, context: &Arc<ListenerContext>, tls_policy: &Arc<TlsPo
     context.spawn_connection_thread(move || serve(&thread_context, Arc::new(guard), peer, tls_policy));
 }
 
+/// Performs the handshake, and then serves the client until its connection closes.
 fn serve(context: &ListenerContext, guard: Arc<ConnectionGuard>, peer: Peer, tls_policy: Arc<TlsPolicy>) {
     let session = handshake(context, &guard, &peer, &*tls_policy);
-    // The policy holds a reference to the cluster. A long-lived connection must not keep the cluster open.
+    // Drop the policy now, because it holds a reference to the cluster. Otherwise a long-lived connection
+    // would keep the cluster open.
     drop(tls_policy);
 
     match session {
@@ -130,7 +132,8 @@ fn handshake(
     };
 
     if let Err(error) = session.handshake(stream, HANDSHAKE_TIMEOUT) {
-        // Socket errors don't count as rejections, because a health check that only connects causes them.
+        // Socket errors aren't recorded as rejections, because a health check that connects and then
+        // disconnects causes them too.
         if let HandshakeError::Rejected(reason) | HandshakeError::RejectedByPeer(reason) = &error {
             clients.record_rejection(peer, &format!("the client {reason}"));
         }
@@ -142,8 +145,8 @@ fn handshake(
 }
 
 impl Handshakes {
-    /// Registers a handshake. If too many are in progress, closes the connection of the oldest handshake,
-    /// because a well-behaved client needs only milliseconds.
+    /// Registers a handshake. If too many are in progress, closes the connection of the oldest handshake.
+    /// That one is the most likely to be stalled, because a well-behaved client needs only milliseconds.
     fn register(&self, guard: &Arc<ConnectionGuard>) -> HandshakeGuard<'_> {
         let mut pending = self.0.lock();
         if pending.connections.len() >= limits::MAX_HANDSHAKES

@@ -1,4 +1,5 @@
-//! Decides which users may connect to the nodes of a daemon in SoftHSM mode.
+//! Decides which operating system users may connect to a daemon's nodes in SoftHSM mode. In that mode, the
+//! daemon serves a token that is stored in one of SoftHSM's token directories.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,7 +13,8 @@ use crate::peer::Peer;
 /// The users who may connect to a token's nodes in SoftHSM mode.
 ///
 /// The permissions of the token's directory decide who may use the token, but the nodes' sockets are open to
-/// all users. The listener therefore checks each connection against this list.
+/// all users. The daemon therefore authorizes a user who has proved read access to the directory, and the
+/// listener checks each connection against this list.
 pub struct TokenPolicy {
     authorized_uids: Mutex<BTreeSet<u32>>,
     /// The daemon's callbacks for the token, such as for unlocking it. The listener passes them to each node.

@@ -12,7 +12,7 @@ use strongroom_crypto::random;
 
 /// The maximum delay that can be injected into a node's replies, in milliseconds.
 pub const MAX_DELAY_MS: u32 = 60_000;
-/// How often a thread that a fault blocks checks whether its connection was closed.
+/// How often a thread that is blocked by a fault checks whether its connection was closed.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The current faults of a node, shared by all its threads. Faults aren't persisted, so they end with the
@@ -22,8 +22,9 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct Faults {
     /// The faults as encoded by [`InjectedFaults::pack`]. The value is 0 if there are none.
     packed: AtomicU64,
-    /// Serializes changes of `packed`, and is the mutex for `changed`.
+    /// Serializes updates of `packed`, and is the mutex for `changed`.
     change_lock: Mutex<()>,
+    /// Notified after each update of `packed`.
     changed: Condvar,
 }
 
@@ -65,7 +66,7 @@ impl Faults {
         }
     }
 
-    /// Applies `change` to the faults, and wakes the threads that a hang or a delay is blocking.
+    /// Applies `change` to the faults, and wakes the threads that are blocked by a hang or a delay.
     pub fn change(&self, change: impl FnOnce(&mut InjectedFaults)) {
         let _guard = self.change_lock.lock();
         let mut injected = self.current().unwrap_or_default();
@@ -106,13 +107,14 @@ impl Faults {
 }
 
 impl InjectedFaults {
-    /// Returns whether any actual fault is injected, as opposed to the node only being watched.
+    /// Returns whether any actual fault is injected. `is_watched` doesn't count as a fault.
     pub(crate) fn has_fault(self) -> bool {
         Self { is_watched: false, ..self } != Self::default()
     }
 
     /// Chooses the fault for one request at random, according to the percentages.
     pub(crate) fn request_fault(self) -> RequestFault {
+        // Skip generating random bytes if they can't affect the result.
         if self.drop_percent == 0 && self.throttle_percent == 0 {
             return RequestFault::None;
         }
@@ -132,6 +134,8 @@ impl InjectedFaults {
         }
     }
 
+    /// Encodes the fields in the order of their declaration: four bytes for the delay, and one byte for each
+    /// other field.
     fn pack(self) -> u64 {
         let [a, b, c, d] = self.delay_ms.to_le_bytes();
         let Self { drop_percent, throttle_percent, hangs, is_watched, .. } = self;

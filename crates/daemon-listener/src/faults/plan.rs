@@ -1,4 +1,7 @@
-//! Runs the fault plan of a cluster: starts and ends its events on time, and blocks the calls that it delays.
+//! Runs a cluster's fault plan: starts and ends its events on time, and blocks the calls that it delays.
+//!
+//! An *event* is a fault that changes the state of the cluster, such as by stopping a node, instead of
+//! hitting a single call.
 
 use std::fs::File;
 use std::sync::{Arc, OnceLock};
@@ -17,7 +20,12 @@ use super::shared_counts;
 /// The value of [`RunningPlan::source`] for a plan that was loaded through the console.
 pub const CONSOLE_PLAN: &str = "the console's plan";
 
-/// The daemon's callback that starts an event if its last argument is true, and ends the event otherwise.
+/// The last argument of an [`EventHandler`] when the event starts.
+const START_EVENT: bool = true;
+/// The last argument of an [`EventHandler`] when the event ends.
+const END_EVENT: bool = false;
+
+/// The daemon's callback that starts or ends an event.
 ///
 /// The callback returns an error if the action is impossible. Ending an event that isn't active must do
 /// nothing.
@@ -45,7 +53,8 @@ pub struct RunningPlan {
     state: Mutex<State>,
     /// Notified when an event starts or the plan ends.
     changed: Condvar,
-    /// Notified when the plan ends. AWS calls that hang wait here, because they have no thread to block.
+    /// Notified when the plan ends. Hanging AWS calls await this signal, because they are async tasks and
+    /// have no thread to block on `changed`.
     end_signal: Notify,
     /// The file through which several daemons share the plan's counts, if they do.
     shared_counts: OnceLock<Mutex<File>>,
@@ -62,8 +71,8 @@ struct State {
 struct ActiveEvent {
     due: DueEvent,
     started: Moment,
-    /// When the event ends, measured from the loading of the plan. `None` means that it ends with the plan.
-    end: Option<Duration>,
+    /// When the event ends, as the time since the plan was loaded. `None` means that it ends with the plan.
+    ends_at: Option<Duration>,
 }
 
 impl fmt::Debug for RunningPlan {
@@ -107,8 +116,8 @@ impl RunningPlan {
         self.with_shared_counts(|| ());
     }
 
-    /// Runs `decide`, which may count a call in the evaluator. If the plan shares its counts with other
-    /// daemons, the counts are loaded before `decide` and saved afterward.
+    /// Runs `decide`, a closure that may count a call in the evaluator. If the plan shares its counts with
+    /// other daemons, the counts are loaded before `decide` and saved afterward.
     pub(crate) fn with_shared_counts<T>(&self, decide: impl FnOnce() -> T) -> T {
         match self.shared_counts.get() {
             Some(file) => shared_counts::synchronize(&file.lock(), &self.evaluator, decide),
@@ -142,7 +151,8 @@ impl RunningPlan {
         self.evaluator.plan().faults.get(outcome.fault?)
     }
 
-    /// Returns the events that are currently active, each with its start and the message that explains it.
+    /// Returns the events that are currently active, each with its start time and the message that explains
+    /// it.
     pub fn active_events(&self) -> Vec<(Event, Moment, String)> {
         let state = self.state.lock();
         state
@@ -182,8 +192,8 @@ impl RunningPlan {
                 return;
             }
 
-            let ends = state.active_events.iter().filter_map(|active| active.end);
-            if let Some(next_change) = ends.chain(self.evaluator.next_event_time()).min() {
+            let end_times = state.active_events.iter().filter_map(|active| active.ends_at);
+            if let Some(next_change) = end_times.chain(self.evaluator.next_event_time()).min() {
                 self.changed.wait_for(&mut state, next_change.saturating_sub(self.elapsed()));
             } else {
                 self.changed.wait(&mut state);
@@ -201,7 +211,10 @@ impl RunningPlan {
         let now = self.elapsed();
         let expired: Vec<_> = {
             let mut state = self.state.lock();
-            state.active_events.extract_if(.., |active| active.end.is_some_and(|end| end <= now)).collect()
+            state
+                .active_events
+                .extract_if(.., |active| active.ends_at.is_some_and(|end| end <= now))
+                .collect()
         };
 
         for active in expired {
@@ -212,17 +225,21 @@ impl RunningPlan {
     /// Starts an event, and blocks until it has taken effect. Returns false if the event is impossible, for
     /// example because its node has been removed.
     pub fn start_event(&self, event: &DueEvent) -> bool {
-        if let Err(problem) = (self.event_handler)(self, event, true) {
-            // The event may have taken effect in part, so it's rolled back.
-            let _ = (self.event_handler)(self, event, false);
-            if self.evaluator.record_impossible(event, problem.to_string(), self.elapsed()) {
+        if let Err(problem) = (self.event_handler)(self, event, START_EVENT) {
+            // The event may have taken effect in part, so roll it back. Only the first error is reported.
+            let _ = (self.event_handler)(self, event, END_EVENT);
+
+            // The event may be retried many times, so an unchanged reason is logged only once.
+            let is_new_reason = self.evaluator.record_impossible(event, problem.to_string(), self.elapsed());
+            if is_new_reason {
                 tracing::error!("{} is impossible: {problem}", self.log_name(event));
             }
             return false;
         }
         tracing::warn!("{} has fired", self.log_name(event));
 
-        // If another thread has ended the plan in the meantime, nothing else would ever end this event.
+        // If another thread has ended the plan in the meantime, end the event here, because nothing else
+        // would.
         let mut state = self.state.lock();
         if state.has_ended {
             drop(state);
@@ -233,14 +250,14 @@ impl RunningPlan {
         state.active_events.push(ActiveEvent {
             due: event.clone(),
             started: Moment::now(),
-            end: event.lasts.map(|duration| self.elapsed() + duration),
+            ends_at: event.lasts.map(|duration| self.elapsed() + duration),
         });
         self.changed.notify_all();
         true
     }
 
     fn end_event(&self, event: &DueEvent) {
-        if let Err(problem) = (self.event_handler)(self, event, false) {
+        if let Err(problem) = (self.event_handler)(self, event, END_EVENT) {
             tracing::error!("{} can't be ended: {problem}", self.log_name(event));
         }
     }

@@ -1,7 +1,8 @@
 //! Shares the call counts of a fault plan between daemons through a file.
 //!
-//! In SoftHSM mode, a token and each of its copies have their own daemon. These daemons run the same plan,
-//! whose conditions must count the calls to all of them together.
+//! In SoftHSM mode, each token directory has its own daemon, and so does each copy that a test makes of the
+//! directory. These daemons run the same plan, whose conditions must count the calls to all of them together.
+//! The file contains the evaluator's [`Progress`] as JSON.
 
 use std::fs::File;
 use std::io;
@@ -14,7 +15,7 @@ const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
 /// Locks the file, loads its counts into `evaluator`, runs `decide`, and writes the updated counts back.
 ///
-/// If the file can't be read, the evaluator continues with its own counts.
+/// If the file can't be locked or read, the evaluator continues with its own counts.
 pub(super) fn synchronize<T>(file: &File, evaluator: &Evaluator, decide: impl FnOnce() -> T) -> T {
     if file.lock().is_ok()
         && let Some(progress) = read_progress(file)
@@ -35,14 +36,16 @@ fn read_progress(file: &File) -> Option<Progress> {
     let mut content = vec![0; len as usize];
     files::read_at(file, &mut content, 0).ok()?;
 
-    // Only the first JSON value counts. The tail of a longer, earlier value may follow it.
+    // Parse only the first JSON value. The file is never truncated, so the tail of a longer, earlier value
+    // may follow.
     serde_json::Deserializer::from_slice(&content).into_iter().next()?.ok()
 }
 
 fn write_progress_and_unlock(file: &File, progress: &Progress) -> io::Result<()> {
     let content = serde_json::to_vec(progress).expect("the counts contain only numbers and names");
 
-    // The file is overwritten without being truncated, because killing the daemon can't tear a single write.
+    // Overwrite the file with a single write. If the file were truncated first, a daemon that is killed
+    // between the two steps would lose the counts.
     let written = files::write_at(file, &content, 0);
     let unlocked = file.unlock();
     written.and(unlocked)

@@ -1,4 +1,9 @@
-//! Adds the failed calls that clients report to the timeline, and explains each failure for the operator.
+//! Records the failed calls that clients report, and explains each failure for the operator.
+//!
+//! The cluster's timeline lists calls in two ways. The *call list* has the requests as the nodes saw them,
+//! and appears in the web console. The *failure list* has the calls that returned an error to an application,
+//! and feeds `strongroom trace errors`. Clients report those calls themselves, because a node can't infer
+//! them from requests: a client rejects some calls locally, and retries some requests that fail.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +11,7 @@ use strongroom_model::{Error, Handle, NodeId, ObjectLocation, UserName};
 use strongroom_monitor::{ListedCall, Moment};
 use strongroom_node::{Connection, StoredObject};
 use strongroom_text::{abbreviate, abbreviate_to};
-use strongroom_wire::{FailureReport, REPORTS_FAILURES};
+use strongroom_wire::{FailureReport, REPORTS_FAILURES as FIRST_PROTOCOL_WITH_REPORTS};
 
 use super::ConnectionHandler;
 
@@ -16,17 +21,17 @@ const MAX_LABEL_BYTES: usize = 1024;
 pub(super) const MAX_ID_BYTES: usize = 256;
 /// The maximum length of a function name that a client supplies, in characters.
 const MAX_FUNCTION_CHARS: usize = 40;
-/// The maximum length of the reason for a failed call, in characters. A reason may quote a user-supplied
-/// string. Reasons get more space than other strings, because their last part tells the user what to do.
+/// The maximum length of the reason for a failed call, in characters. A limit is needed because a reason may
+/// quote user input. The limit is generous, because the end of a reason tells the user what to do.
 const MAX_REASON_CHARS: usize = 400;
 /// The maximum age of a failure report. Older reports are ignored, because the timeline covers only an hour.
 const MAX_REPORT_AGE: Duration = Duration::from_secs(3600);
 
 impl ConnectionHandler<'_> {
-    /// Adds a client's failure report to the list of failed calls.
+    /// Adds a call that a client has reported to the failure list.
     ///
-    /// If no node has counted a failed request for the call, the call is also added to the console's list of
-    /// calls and to its totals.
+    /// If the call sent a request that failed, the node has already added that request to the call list. Any
+    /// other call is added to the call list here, so that the console shows and counts each call once.
     pub(super) fn record_failure_report(&self, connection: &Connection, report: FailureReport) {
         let age = Duration::from_millis(report.age_ms);
         if age > MAX_REPORT_AGE {
@@ -35,25 +40,27 @@ impl ConnectionHandler<'_> {
 
         let user = match report.user {
             Some((role, name)) => name.or_else(|| connection.default_user(role)),
-            // The reports of older clients never name the user.
-            None if self.protocol < REPORTS_FAILURES => connection.user(),
+            // The reports of older clients have no user, so the connection's current user is the best guess.
+            None if self.protocol < FIRST_PROTOCOL_WITH_REPORTS => connection.user(),
             None => None,
         };
+        let fault_line = report.fault.and_then(|line| usize::try_from(line).ok());
         let call = ListedCall {
             handle: report.key,
             mechanism: report.mechanism,
-            fault: report.fault.and_then(|line| usize::try_from(line).ok()),
+            fault: fault_line,
             user: user.map(|user| user.as_str().to_owned()),
             program: report.program.as_deref().map(abbreviate),
             process: Some(report.process),
-            ..reported_call(&report.function, report.node)
+            ..blank_call(&report.function, report.node)
         };
         let call = self.add_details(connection, call, Some(&report.error));
 
         let timeline = &self.interceptor.cluster.timeline;
         let now = Instant::now();
         if !report.is_counted {
-            timeline.add(call.clone(), Moment::from_instant(now), None);
+            let duration = None;
+            timeline.add(call.clone(), Moment::from_instant(now), duration);
         }
         timeline.add_failed(call, Moment::from_instant(now.checked_sub(age).unwrap_or(now)));
     }
@@ -73,6 +80,9 @@ impl ConnectionHandler<'_> {
         let reason = abbreviate_to(&error.message, MAX_REASON_CHARS);
         call.message = Some(reason).filter(|reason| !reason.is_empty());
 
+        // An injected error already has the right explanation, so it must keep its message. A fault that
+        // fails a call supplies a message. Without one, the fault had another effect, such as a delay, and
+        // the error is real.
         let is_injected = call.fault.is_some() && call.message.is_some();
         if let Some(handle) = call.handle
             && error.is_missing_object()
@@ -86,7 +96,8 @@ impl ConnectionHandler<'_> {
         call
     }
 
-    /// Explains to the operator why the object that a call names doesn't exist.
+    /// Sets the call's message to the reason why no object has `handle`. An existing message is replaced only
+    /// if the object is known to have been deleted.
     fn explain_missing_object(&self, call: &mut ListedCall, handle: Handle) {
         if let Some(deleted) = self.interceptor.cluster.deleted_object(handle) {
             let user = deleted.user.as_ref().map_or("a client", UserName::as_str);
@@ -108,9 +119,11 @@ impl ConnectionHandler<'_> {
     }
 }
 
-/// Explains to the operator why a client can't see an object that exists.
+/// Sets the call's message to the reason why the client can't see an object that exists. Does nothing if the
+/// client can see the object.
 ///
-/// The client itself must not learn the reason: it gets the same error as for an invalid handle.
+/// The message is for the operator. The client must not learn the reason, and gets the same error as for an
+/// invalid handle.
 fn explain_hidden_object(call: &mut ListedCall, connection: &Connection, object: &StoredObject) {
     if connection.sees(object) {
         return;
@@ -123,9 +136,9 @@ fn explain_hidden_object(call: &mut ListedCall, connection: &Connection, object:
     call.message = Some(reason.to_owned());
 }
 
-/// Creates a timeline entry for a function name that came from a client. The name is untrusted, so its length
-/// is limited.
-pub(super) fn reported_call(function: &str, node: Option<NodeId>) -> ListedCall {
+/// Creates a call that has only a function name and a node, for use with struct update syntax. The name comes
+/// from a client and is untrusted, so it's truncated.
+pub(super) fn blank_call(function: &str, node: Option<NodeId>) -> ListedCall {
     ListedCall::new(function.chars().take(MAX_FUNCTION_CHARS).collect::<String>(), node)
 }
 

@@ -1,5 +1,8 @@
-//! Handles the requests that don't go straight to the node: those that meet an injected fault, a fault plan
-//! or a capacity limit, and those that only observe the application.
+//! Handles the requests that don't go straight to the node.
+//!
+//! An *intercepted* request is subject to the node's injected faults, the cluster's fault plan or a capacity
+//! limit. An *observer* request is one that a client library sends for its own purposes, such as to notify
+//! the daemon that a call is about to start (see `notification.rs`).
 
 use std::io;
 use std::ops::ControlFlow;
@@ -17,6 +20,12 @@ use crate::faults::node::{InjectedFaults, RequestFault};
 
 /// The return code that an application gets when a reply is lost and the module can't retry the request.
 const LOST_REPLY_CODE: ReturnCode = ReturnCode::DEVICE_ERROR;
+
+/// The session number of a request that belongs to no session.
+pub(super) const NO_SESSION: u64 = 0;
+
+/// The assumed size, in bits, of a generated key that has no modulus. It's used to estimate the cost.
+const DEFAULT_KEY_BITS: u64 = 256;
 
 impl ConnectionHandler<'_> {
     /// Handles a request on a node that has injected faults, a fault plan or a capacity limit.
@@ -42,8 +51,9 @@ impl ConnectionHandler<'_> {
         }
         let has_hung = self.interceptor.faults.hang(|| self.guard.is_closed());
 
-        // A client that has timed out may have moved on to other calls, which this request must not undo.
-        // Checking for that costs a system call, so the check is skipped if no fault can have caused a delay.
+        // Drop the request if its client has timed out. The client may have moved on to other calls, which a
+        // late execution must not undo. The check costs a system call, so it's skipped if no fault can have
+        // delayed the request.
         let may_be_late = has_hung || injected.has_fault() || pending.line.is_some();
         if may_be_late && self.channel.has_given_up() {
             if injected.hangs {
@@ -75,13 +85,15 @@ impl ConnectionHandler<'_> {
                 .or_else(|| self.wait_for_capacity(connection, &mut request.message.request)),
         };
 
-        // Completing the call consumes the summary, but a dropped reply is recorded with another error.
+        // The code below consumes the summary. Keep a copy if the reply will be dropped, because the call
+        // must then be recorded as a broken connection and not with the node's result.
         let summary_if_dropped = if fault == RequestFault::DropAfter { Some(summary.clone()) } else { None };
         let call = if let Some(rejection) = rejection {
             let call = self.complete_call(connection, summary, rejection.result.as_ref().err());
             encode(&Numbered { number: request.number, message: rejection }, &mut self.out)?;
             Some(call)
         } else {
+            // An unusual signature applies to this request only.
             connection.choose_signatures(pending.signature);
             let result = self.execute(connection, request, Some(summary));
             connection.choose_signatures(None);
@@ -94,6 +106,7 @@ impl ConnectionHandler<'_> {
             return Err(error);
         }
 
+        // A delayed call is recorded only when its reply is sent, so that its duration includes the delay.
         if injected.delay_ms > 0 {
             self.interceptor.cluster.count_fault("delay");
             self.delayed_calls.extend(call);
@@ -116,6 +129,8 @@ impl ConnectionHandler<'_> {
             None => {}
         }
 
+        // The node's random faults are counted here. The plan's faults were counted at the call's
+        // notification.
         let cluster = &self.interceptor.cluster;
         let fault = injected.request_fault();
         match fault {
@@ -140,7 +155,7 @@ impl ConnectionHandler<'_> {
         ConnectionError::InjectedFault
     }
 
-    /// Returns the error to record for a call whose connection ended while a fault was blocking the call.
+    /// Returns the error to record for a call that lost its connection while it was blocked by a fault.
     pub(super) fn abandoned_error(&self) -> Error {
         if self.guard.is_closed() {
             return Error::new(LOST_REPLY_CODE, "the node stopped before it answered");
@@ -164,6 +179,8 @@ impl ConnectionHandler<'_> {
             Request::LastRemoval => self.handle_removal_query(connection, request)?,
             _ => self.execute_and_record_reports(connection, request)?,
         }
+
+        // `flush` would apply the node's injected delay, from which observer requests are exempt.
         self.send_replies()?;
 
         if is_notification && self.channel.has_given_up() {
@@ -172,7 +189,8 @@ impl ConnectionHandler<'_> {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Has the node execute an observer request, and stores any call record or failure report in the request.
+    /// Passes an observer request to the node, and stores the call record or failure report that it may
+    /// carry.
     fn execute_and_record_reports(
         &mut self,
         connection: &mut Connection,
@@ -181,7 +199,9 @@ impl ConnectionHandler<'_> {
         let failure = match &request.message.request {
             Request::ReportFailure(report) => Some(FailureReport::clone(report)),
             Request::Record(record) => {
-                // Older modules report a call that they have rejected as a special kind of record.
+                // Older modules have no `ReportFailure`, and report a call that they have rejected as a
+                // special record. Such a record is treated as a failure report, and stays out of the
+                // recording.
                 let failure = record.refusal();
                 if failure.is_none() {
                     self.shared.recorder.add(&self.interceptor.cluster.name, record);
@@ -191,7 +211,8 @@ impl ConnectionHandler<'_> {
             _ => None,
         };
 
-        // The request may carry the login ticket, so the connection knows its user only after the execution.
+        // Execute the request before recording the report. The request may carry a ticket (the proof of a
+        // login), so the connection knows its user only afterward.
         self.execute(connection, request, None)?;
         if let Some(report) = failure {
             self.record_failure_report(connection, report);
@@ -209,7 +230,8 @@ impl ConnectionHandler<'_> {
         let removal = cluster.token.last_removal();
         cluster.clients.record_removal_query(self.instance, self.protocol, removal.now);
 
-        // The node must still see the request, because the request may carry a login ticket.
+        // The node must still handle the request, which may carry a login ticket. Only its response is
+        // replaced.
         let mut reply = connection.handle(request.message);
         reply.result = reply.result.map(|_| Response::LastRemoval(removal));
         if self.channel.is_remote() {
@@ -224,7 +246,7 @@ impl ConnectionHandler<'_> {
     /// reply.
     fn removed_token_reply(&self, envelope: &Envelope) -> Option<Reply> {
         let cluster = &self.interceptor.cluster;
-        let has_lost_session = envelope.session != 0
+        let has_lost_session = envelope.session != NO_SESSION
             && cluster.clients.has_missed_removal(self.instance, self.protocol, cluster.token.removed_at());
         if !cluster.token.is_removed() && !has_lost_session {
             return None;
@@ -247,6 +269,7 @@ impl ConnectionHandler<'_> {
             Work::Sign | Work::Decrypt | Work::Derive | Work::FirstPart => Load::Private,
             Work::Verify | Work::Encrypt | Work::Wrap | Work::Encapsulate => Load::Public,
             Work::GenerateKey | Work::GenerateKeyPair => Load::Generate,
+            // The capacity model covers only cryptographic operations.
             Work::Records | Work::Password | Work::Objects => return None,
         };
         let (key_type, bits) = match load {
@@ -256,7 +279,9 @@ impl ConnectionHandler<'_> {
         let cost = capacity.cost(load, key_type, bits);
 
         let now = self.interceptor.queue_epoch.elapsed();
-        match self.interceptor.queue.try_enqueue(now, cost, capacity.max_queue_wait(), Duration::ZERO) {
+        // An HSM can't make up for time in which it was idle.
+        let burst = Duration::ZERO;
+        match self.interceptor.queue.try_enqueue(now, cost, capacity.max_queue_wait(), burst) {
             QueueDecision::Accepted(wait) => {
                 std::thread::sleep(wait);
                 None
@@ -267,13 +292,13 @@ impl ConnectionHandler<'_> {
 }
 
 /// Returns the type and the size in bits of the key that a request generates, for estimating the request's
-/// cost. Every secret key is treated as AES-256, and every key pair without a modulus as 256 bits long.
+/// cost. Every secret key is treated as an AES key.
 fn generated_key(request: &Request) -> Option<(KeyType, u64)> {
     match request {
         Request::GeneratePair { mechanism, public, .. } => {
-            let bits = public.ulong(AttributeType::MODULUS_BITS).unwrap_or(256);
+            let bits = public.ulong(AttributeType::MODULUS_BITS).unwrap_or(DEFAULT_KEY_BITS);
             Some((mechanism.kind.spec()?.key_type?, bits))
         }
-        _ => Some((KeyType::Aes, 256)),
+        _ => Some((KeyType::Aes, DEFAULT_KEY_BITS)),
     }
 }

@@ -1,4 +1,5 @@
-//! Sends the long payload at the end of a reply without copying the payload into the frame buffer.
+//! Sends a reply's *long data* without copying it into the buffer of unsent replies. Long data is a payload,
+//! such as a ciphertext, that comes last in the reply and has at least [`MIN_LONG_DATA_LEN`] bytes.
 
 use std::io;
 
@@ -11,12 +12,13 @@ use crate::channel::Channel;
 pub(super) enum LongData {
     /// The payload is written directly after the reply's frame, whose length already includes the payload.
     EndOfFrame(Blob),
-    /// The payload is passed through the data area of the connection's shared memory.
+    /// The payload is passed through the data area, the region for payloads in the connection's shared
+    /// memory.
     InDataArea(Blob),
 }
 
-/// Appends the frame of a reply to `out`. If the reply ends with a payload of at least [`MIN_LONG_DATA_LEN`] bytes, the
-/// payload is moved out of the reply and returned, and the caller must send it with [`LongData::send_after`].
+/// Appends the frame of a reply to `out`. If the reply has long data, that payload is moved out of the reply
+/// and returned, and the caller must send it with [`LongData::send_after`].
 ///
 /// # Errors
 ///
@@ -27,13 +29,16 @@ pub(super) fn encode(
     out: &mut Vec<u8>,
 ) -> io::Result<Option<LongData>> {
     let payload = reply.message.result.as_mut().ok().and_then(Response::last_data);
-    let Some(payload) = payload.filter(|payload| payload.len() >= MIN_LONG_DATA_LEN).map(std::mem::take)
-    else {
-        wire::encode(reply, out)?;
-        return Ok(None);
+    let payload = match payload {
+        Some(payload) if payload.len() >= MIN_LONG_DATA_LEN => std::mem::take(payload),
+        _ => {
+            wire::encode(reply, out)?;
+            return Ok(None);
+        }
     };
 
     if channel.fits_data_area(payload.len()) {
+        // The frame has an empty payload, which the client fills in from the data area.
         wire::encode(reply, out)?;
         return Ok(Some(LongData::InDataArea(payload)));
     }

@@ -1,7 +1,10 @@
 //! Serves one client's connection, from its `Hello` message until the connection closes.
 //!
+//! The client opens with `Hello`, and the node responds with `Welcome` or a rejection. The client then sends
+//! numbered requests, and each reply carries the number of its request.
+//!
 //! This file has the loop that reads requests and sends replies. The submodules extend [`ConnectionHandler`]:
-//! `interception` and `notification` apply faults, and `timeline` and `failures` record calls for the
+//! `interception` and `notification` apply faults, and `timeline` and `failures` record calls for the web
 //! console.
 
 mod failures;
@@ -37,8 +40,7 @@ use crate::shared_state::SharedState;
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum length of a `Hello`, in bytes.
 const MAX_HELLO_BYTES: usize = 4 * 1024;
-/// The size of the buffered replies, in bytes, above which they are sent without waiting for the rest of the
-/// batch.
+/// Once the buffered replies exceed this many bytes, they are sent without waiting for the rest of the batch.
 const MAX_BUFFERED_REPLY_BYTES: usize = 64 * 1024;
 
 /// The reason why a connection ended without an orderly close.
@@ -78,6 +80,7 @@ pub(crate) fn handle_connection(
         node,
         interceptor,
         shared,
+        // `accept_hello` replaces the next two values with those of the client.
         instance: InstanceId([0; 16]),
         protocol: PROTOCOL,
         reader: Reader::new(channel, shared.activity.waiter()),
@@ -99,8 +102,8 @@ pub(crate) fn handle_connection(
         handler.record_lost_node();
     }
 
-    // The client's session objects depend on `connection` staying alive. A client whose request has timed out
-    // may keep its socket open because it still needs those objects.
+    // Dropping `connection` can destroy the client's session objects. A client whose request has timed out
+    // keeps its socket open if it still needs those objects, so wait until it closes the socket.
     channel.wait_closed_if_given_up(|| guard.is_closed());
     result
 }
@@ -120,13 +123,14 @@ struct ConnectionHandler<'a> {
     reader: Reader<'a>,
     /// Set while the node executes a batch of requests, which keeps other connections from busy-waiting.
     in_flight: Option<InFlight<'a>>,
+    /// The receive buffer, which splits the client's bytes into length-prefixed messages.
     frames: Frames,
     /// The encoded replies that haven't been sent yet.
     out: Vec<u8>,
     /// The payload of the last reply in `out`, if the payload was too long to be copied there.
     long_data: Option<LongData>,
-    /// The calls whose replies a `delay` fault holds back. They are counted after the delay, so that their
-    /// measured duration includes it.
+    /// The calls whose replies are held back by a `delay` fault. They are recorded after the delay, so that
+    /// their measured duration includes it.
     delayed_calls: Vec<CompletedCall>,
     /// The part of the daemon's memory budget that `frames` and `out` occupy.
     reservation: Reservation<'a>,
@@ -155,7 +159,8 @@ impl ConnectionHandler<'_> {
         Ok(Some(connection))
     }
 
-    /// Sends the `Welcome`, and offers shared memory with it if the client wants that and the pool has some.
+    /// Sends the `Welcome`, together with an offer of shared memory if the client wants that and the daemon's
+    /// pool isn't exhausted.
     fn send_welcome(&mut self, mut welcome: Welcome, wants_shared_memory: bool) -> io::Result<()> {
         if self.channel.is_remote() {
             hide_sockets(&mut welcome.cluster);
@@ -166,11 +171,13 @@ impl ConnectionHandler<'_> {
         welcome.memory_channel = memory_channel.is_some();
         encode_welcome(&welcome, self.protocol, &mut self.out)?;
 
+        // A hanging node doesn't welcome new clients either. The check avoids the lock in `hang`.
         if self.interceptor.faults.current().is_some() {
             self.interceptor.faults.hang(|| self.guard.is_closed());
         }
         let Some(memory_channel) = memory_channel else { return self.flush() };
 
+        // The offer bypasses `flush`, so the injected delay has to be applied here.
         self.wait_for_injected_delay();
         self.reader.expect_message(HELLO_TIMEOUT);
         memory_channel.offer(self.channel, &self.out, &mut self.reader)?;
@@ -195,8 +202,9 @@ impl ConnectionHandler<'_> {
             if is_batch_complete {
                 self.in_flight = None;
                 self.flush()?;
-                // A stopping node can leave messages in shared memory unread. The client can see that the
-                // node never started to read them, and so knows that they weren't executed.
+                // Shutting down the socket doesn't stop messages in shared memory, so a stopping node ends
+                // the loop here. The client can see which messages were left unread, and so knows that they
+                // weren't executed.
                 if self.channel.uses_shared_memory() && self.guard.is_closed() {
                     return Ok(());
                 }
@@ -204,6 +212,8 @@ impl ConnectionHandler<'_> {
 
             let Some(request) = self.next_request(connection.is_authenticated())? else { return Ok(()) };
             let is_observer = is_observer_request(&request.message);
+            // Send the earlier replies before a request that may be slow, so that they don't wait for it.
+            // Long data must also go out first, because it has to follow its own reply directly.
             let is_buffer_full = self.out.len() > MAX_BUFFERED_REPLY_BYTES || self.long_data.is_some();
             if is_buffer_full || is_observer || !request.message.request.may_be_batched() {
                 self.flush()?;
@@ -224,7 +234,7 @@ impl ConnectionHandler<'_> {
                 continue;
             }
 
-            let started = self.shared.is_measured().then(Instant::now);
+            let started = if self.shared.is_measured() { Some(Instant::now()) } else { None };
             let summary = RequestSummary::new(connection, &request.message, started);
             if let Some(call) = self.execute(connection, request, Some(summary))? {
                 self.record_call(call);
@@ -239,15 +249,15 @@ impl ConnectionHandler<'_> {
     ) -> Result<Option<Numbered<Envelope>>, ConnectionError> {
         self.free_buffers_under_pressure();
 
-        self.reader.await_message();
+        self.reader.reset_for_next_message();
         let out_capacity = self.out.capacity();
         let frame = self.frames.next_reserving(&mut self.reader, limits::MAX_FRAME, |size| {
             self.reservation.reserve(size + out_capacity, is_authenticated, || self.guard.is_closed())
         })?;
         let Some(body) = frame else { return Ok(None) };
 
-        // An empty frame on a loopback connection means that the client has given up on a request, which the
-        // node has executed in the meantime. The client's session objects must last until the socket closes.
+        // On a loopback connection, an empty frame means that the client has given up waiting for a reply.
+        // The replies are discarded, but the client's session objects must last until it closes the socket.
         if body.is_empty() && self.channel.is_loopback() {
             self.in_flight = None;
             self.discard_replies();
@@ -262,7 +272,8 @@ impl ConnectionHandler<'_> {
         let request = decode_request(self.protocol, body);
         self.frames.wipe();
 
-        // Once a client has seen its socket close, it assumes that the node starts no further request.
+        // Don't execute a request after a simulated crash. A client that has seen its socket close assumes
+        // that the node starts no further request.
         if self.guard.is_severed() {
             return Err(ConnectionError::InjectedFault);
         }
@@ -283,7 +294,7 @@ impl ConnectionHandler<'_> {
         }
     }
 
-    /// Has the node execute a request, and appends the reply to the unsent replies.
+    /// Passes a request to the node, and appends the reply to the unsent replies.
     ///
     /// Returns the call to record. There is none if `summary` is `None`, or if neither the statistics nor the
     /// timeline need the call.
@@ -311,6 +322,7 @@ impl ConnectionHandler<'_> {
             response.adapt_to(self.protocol);
         }
 
+        // Encoding fails if the reply is too long for a frame. The client then gets an error reply instead.
         match long_data::encode(&mut reply, self.channel, &mut self.out) {
             Ok(long_data) => self.long_data = long_data,
             Err(_) => encode(&Numbered { number, message: too_long_reply(&reply.message) }, &mut self.out)?,
@@ -324,7 +336,8 @@ impl ConnectionHandler<'_> {
             hide_sockets(info);
         }
 
-        // A remote client can't map the watch page, so the reply tells the client to report its calls.
+        // Local clients learn of fault plans and recordings from a shared memory page, which a remote client
+        // can't map. `Watched` tells such a client to notify and report its calls.
         if reply.readiness == Readiness::Ready
             && self.interceptor.faults.current().is_some()
             && (self.interceptor.cluster.plan.read().is_some() || self.shared.recorder.is_on())
@@ -336,6 +349,7 @@ impl ConnectionHandler<'_> {
     /// Builds a reply that the handler sends in place of a reply from the node.
     fn reply(&self, result: Result<Response, Error>) -> Reply {
         let revision = self.node.revision();
+        // Epoch 0 is never newer than the client's list of nodes, so the client won't fetch the list again.
         Reply { revision, epoch: 0, detached: false, readiness: Readiness::Ready, result }
     }
 
@@ -374,7 +388,8 @@ impl ConnectionHandler<'_> {
 
     /// Sends the buffered replies immediately, regardless of injected delays.
     fn send_replies(&mut self) -> io::Result<()> {
-        // A severed connection must deliver nothing more. Writing to its socket would fail with this error.
+        // After a simulated crash, no reply may reach the client, not even through shared memory. The error
+        // is the one that a write to the closed socket would return.
         if self.guard.is_severed() {
             self.discard_replies();
             return Err(io::ErrorKind::BrokenPipe.into());
@@ -422,7 +437,7 @@ fn too_long_reply(reply: &Reply) -> Reply {
     Reply { result: Err(Error::new(ReturnCode::DEVICE_MEMORY, message)), ..*reply }
 }
 
-/// Removes the paths of the nodes' sockets, which are of no use on another machine.
+/// Removes the paths of the nodes' Unix sockets, which are of no use on another machine.
 fn hide_sockets(info: &mut ClusterInfo) {
     for member in &mut info.members {
         member.socket.clear();

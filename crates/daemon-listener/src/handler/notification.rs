@@ -1,8 +1,12 @@
 //! Handles call notifications, and applies the fault plan to the notified calls.
 //!
-//! While a cluster has a fault plan or is being recorded, a module sends [`Request::Announce`] before a
-//! PKCS#11 call starts. The reply tells the module whether the call proceeds or fails, and carries the
-//! numbers by which plans and recordings identify the call.
+//! While a cluster has a fault plan or its calls are being recorded, the PKCS#11 module sends a
+//! *notification* ([`Request::Notify`]) before a call starts. The reply tells the module whether the call
+//! proceeds or fails. It also carries the ordinal numbers of the call, its process and its session, by which
+//! plans and recordings identify the call.
+//!
+//! If the fault takes time to apply, the first reply has only those numbers and an ID. The module then sends
+//! a second notification, `CallQuery::Rest`, with that ID, and the reply to it has the verdict.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -18,7 +22,8 @@ use strongroom_wire::{
 };
 
 use super::ConnectionHandler;
-use super::failures::{MAX_ID_BYTES, reported_call};
+use super::failures::{MAX_ID_BYTES, blank_call};
+use super::interception::NO_SESSION;
 use crate::faults::interceptor::{ClientSession, PendingFault, removal_error};
 use crate::faults::plan::RunningPlan;
 use crate::statistics::work_of;
@@ -26,7 +31,7 @@ use crate::statistics::work_of;
 /// The maximum length of a key's label in a recording, in bytes. A longer label is omitted instead of
 /// truncated, because a plan with the truncated label would match no call.
 const MAX_LABEL_BYTES: usize = 1024;
-/// The maximum length of a plan's source name in a recording, in characters.
+/// The maximum length of a plan's source (normally its file name) in a recording, in characters.
 const MAX_SOURCE_CHARS: usize = 4096;
 
 /// A call that a client is about to start, with the context that is needed to decide about it.
@@ -43,7 +48,7 @@ struct NotifiedCall<'a> {
 /// The daemon's decision about a notified call.
 struct Decision {
     verdict: CallVerdict,
-    /// The line in the plan of the fault that fired on the call.
+    /// The line number, in the plan, of the fault that fired on the call.
     fault_line: Option<usize>,
     numbers: CallNumbers,
 }
@@ -69,13 +74,14 @@ impl ConnectionHandler<'_> {
         let session = envelope.session;
         let Request::Notify(notification) = envelope.request.clone() else { return Ok(()) };
 
-        // The node responds with the names of the user and the key, which the plan's conditions refer to.
+        // The node looks up the names of the user and the key, which the plan's conditions refer to. If that
+        // fails, the client gets the node's reply.
         let node_reply = connection.handle(envelope);
         let Ok(Response::CallNames { user, key }) = &node_reply.result else {
             return encode(&Numbered { number, message: node_reply }, &mut self.out);
         };
 
-        let (key, key_names) = key_names(connection, notification.key, key.clone());
+        let (key_name, key_names) = key_names(connection, notification.key, key.clone());
         let idle = match notification.question {
             CallQuery::VerdictAfterIdle(ms) => Some(Duration::from_millis(ms)),
             _ => None,
@@ -84,7 +90,7 @@ impl ConnectionHandler<'_> {
             function: &notification.function,
             mechanism: notification.mechanism,
             user: user.as_ref().map(|user| user.as_str()),
-            key: key.as_deref(),
+            key: key_name.as_deref(),
             key_names: &key_names,
             node: self.node.id(),
             process: self.instance.0,
@@ -101,10 +107,11 @@ impl ConnectionHandler<'_> {
             session: (self.instance, session),
         };
         let reply = match self.evaluate(&notified, notification.question) {
-            Some(judgement) => self.reply(Ok(Response::Verdict(Box::new(judgement)))),
+            Some(evaluation) => self.reply(Ok(Response::Verdict(Box::new(evaluation)))),
             None => self.busy_reply(),
         };
 
+        // `detached` tells the client that the node has rejected its login ticket, so it must be passed on.
         let reply = Reply { detached: node_reply.detached, ..reply };
         encode(&Numbered { number, message: reply }, &mut self.out)
     }
@@ -144,6 +151,8 @@ impl ConnectionHandler<'_> {
             && let Some(line) = outcome.line
         {
             cluster.record_throttled(notified.session, line);
+            // A removed token takes precedence over the rate limit. `apply_outcome` below then fails the
+            // call.
             if self.removed_token_error(&notified.call).is_none() {
                 self.record_fired_fault(notified.plan, &outcome);
                 self.record_failed_call(notified, Some(line), &self.busy_error(), Duration::ZERO);
@@ -151,11 +160,12 @@ impl ConnectionHandler<'_> {
             }
         }
 
+        // If a `rate` fault has rejected an earlier attempt at this call, a recording should show that fault.
         let throttled_line = cluster.take_throttled(notified.session);
 
-        // After a delay, the reply may arrive too late, and an event may stop this node before it replies. In
-        // both cases the client gets the call's numbers first, and then sends `CallQuery::Rest` for the
-        // fault.
+        // A delayed reply may arrive after the client has timed out, and an event may stop this node before
+        // it replies. The client would then never learn the call's numbers, so it gets them in a first reply,
+        // and the fault is applied when it sends `CallQuery::Rest`.
         let is_deferred = blocks_call(&outcome) || matches!(outcome.verdict, Verdict::Event(_));
         let decision = if is_deferred && let Some(id) = cluster.defer_outcome(self.instance, &outcome) {
             Decision { verdict: CallVerdict::Waits(id), fault_line: outcome.line, numbers: outcome.numbers }
@@ -166,7 +176,7 @@ impl ConnectionHandler<'_> {
     }
 
     /// Decides about a call that the plan doesn't count, such as a query for an output length. The only fault
-    /// that can apply to such a call is an unusual answer.
+    /// that can apply to such a call is an unusual answer, which is a correct but rare result.
     fn decide_uncounted_call(&self, notified: &NotifiedCall<'_>) -> Decision {
         let cluster = &self.interceptor.cluster;
         let outcome = cluster
@@ -202,12 +212,12 @@ impl ConnectionHandler<'_> {
             return Decision { verdict: CallVerdict::Begins, fault_line: None, numbers };
         };
 
-        // An event is recorded by the plan's event handler, once the event has taken effect.
+        // An event can turn out to be impossible, so the plan's event handler records it once it has started.
         if !matches!(outcome.verdict, Verdict::Event(_)) {
             self.record_fired_fault(Some(plan), &outcome);
         }
 
-        let blocked_since = blocks_call(&outcome).then(Instant::now);
+        let blocked_since = if blocks_call(&outcome) { Some(Instant::now()) } else { None };
         if !outcome.delay.is_zero() {
             plan.delay(outcome.delay, || self.is_abandoned());
         }
@@ -222,7 +232,8 @@ impl ConnectionHandler<'_> {
         } else if self.channel.has_given_up() {
             self.record_failed_call(notified, pending.line, &self.abandoned_error(), pending.delay);
         } else if sends_request(notified.call.function) {
-            // A call that proceeds is recorded when its request arrives.
+            // The call proceeds. When its request arrives, the rest of the fault is applied and the call is
+            // recorded.
             self.interceptor.cluster.set_pending_fault(notified.session, pending);
         }
 
@@ -235,6 +246,7 @@ impl ConnectionHandler<'_> {
         let mut effects = Effects { verdict: CallVerdict::Begins, failure: None, pending };
 
         match outcome.verdict {
+            // `Busy` gets here only if the token is removed, and `Throw` applies only to AWS calls.
             Verdict::Proceed | Verdict::Busy | Verdict::Throw(_) => {}
             Verdict::Drop(point) => effects.pending.drop_point = Some(point),
             Verdict::Fail(error) => effects.failure = Some(error),
@@ -248,6 +260,7 @@ impl ConnectionHandler<'_> {
                 }
             }
             Verdict::Event(event) => {
+                // The call isn't attributed to a fault whose event was impossible.
                 let has_fired = plan.start_event(&event);
                 if !has_fired {
                     effects.pending.line = None;
@@ -256,7 +269,7 @@ impl ConnectionHandler<'_> {
             Verdict::Answer(answer) if answer.is_signature() => effects.pending.signature = Some(answer),
             Verdict::Answer(answer) => match CallVerdict::answers(answer, self.protocol) {
                 Some(verdict) => effects.verdict = verdict,
-                // The client's protocol version is too old for unusual answers.
+                // The client's protocol is too old for unusual answers, so the call proceeds without a fault.
                 None => effects.pending.line = None,
             },
         }
@@ -275,7 +288,11 @@ impl ConnectionHandler<'_> {
             return None;
         }
 
-        let code = if call.session == 0 { ReturnCode::TOKEN_NOT_PRESENT } else { ReturnCode::DEVICE_REMOVED };
+        let code = if call.session == NO_SESSION {
+            ReturnCode::TOKEN_NOT_PRESENT
+        } else {
+            ReturnCode::DEVICE_REMOVED
+        };
         Some(removal_error(code))
     }
 
@@ -298,14 +315,14 @@ impl ConnectionHandler<'_> {
             handle: notified.key,
             fault: fault_line,
             mechanism: notified.call.mechanism,
-            ..reported_call(notified.call.function, Some(notified.call.node))
+            ..blank_call(notified.call.function, Some(notified.call.node))
         };
 
         self.guard.count_request();
         self.interceptor.statistics.count(work_of(&call.function), error.code, delay);
         self.add_failure_to_timeline(notified.connection, call, error, Some(delay));
 
-        // A fault that an earlier call left pending must not hit the session's next request.
+        // Clear any fault that an earlier call left pending, so that it can't hit the session's next request.
         self.interceptor.cluster.set_pending_fault(notified.session, PendingFault::default());
     }
 }

@@ -1,7 +1,8 @@
-//! Records completed requests in the node's statistics and in the cluster's timeline.
+//! Records completed requests in the node's statistics and in the cluster's timeline, which is the history of
+//! calls that the web console shows.
 //!
-//! While the console or the metrics are running, every request is recorded. Otherwise, only calls that fail
-//! or have a warning reach the timeline.
+//! While the console or the metrics server is running, every request is timed and recorded. Otherwise, only
+//! calls that fail or have a warning reach the timeline.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,10 @@ use strongroom_model::{Error, Handle, Library, MechanismType, ReturnCode, Role, 
 use strongroom_monitor::{ListedCall, Moment};
 use strongroom_node::Connection;
 use strongroom_node::audit::is_failed_login;
-use strongroom_wire::{Attach, Envelope, REPORTS_FAILURES, Readiness, Reply, Request, Response, Work};
+use strongroom_wire::{
+    Attach, Envelope, REPORTS_FAILURES as FIRST_PROTOCOL_WITH_REPORTS, Readiness, Reply, Request, Response,
+    Work,
+};
 
 use super::ConnectionHandler;
 use super::failures::display_name;
@@ -24,13 +28,15 @@ pub(super) struct RequestSummary {
     function: &'static str,
     handle: Option<Handle>,
     mechanism: Option<MechanismType>,
+    /// The kind of operation under which the statistics count the request.
     work: Work,
     /// Whether the request only prepares or continues a call. The timeline omits such a request if it
     /// succeeds without a fault.
     is_auxiliary: bool,
     /// Whether the PKCS#11 module sent the request to look up the key for another function.
     is_lookup: bool,
-    /// Whether the request is a search that omits objects because no user is logged in.
+    /// Whether the request is a search without a login, for a label or ID that objects of several users have.
+    /// The node omits objects from the result of such a search, so the timeline shows a warning.
     is_ambiguous_search: bool,
     /// The user whom the request logs in or out.
     login: Option<LoginUser>,
@@ -38,7 +44,7 @@ pub(super) struct RequestSummary {
     deleted_name: Option<String>,
     /// When the call started, or `None` if the daemon isn't timing it.
     started: Option<Instant>,
-    /// The line in the plan of the fault that fired on the call.
+    /// The line number, in the fault plan, of the fault that fired on the call.
     pub(super) fault_line: Option<usize>,
 }
 
@@ -91,6 +97,7 @@ impl RequestSummary {
                 summary.deleted_name = connection.named_object(*handle).map(|object| display_name(&object));
             }
             Request::Object { .. } => {
+                // A request without extras comes from the PKCS#11 module.
                 summary.is_lookup =
                     envelope.extras.as_ref().is_none_or(|extras| extras.library == Library::Pkcs11);
             }
@@ -124,6 +131,7 @@ impl ConnectionHandler<'_> {
         let error = reply.result.as_ref().err();
         match reply.readiness {
             Readiness::Disconnected => self.record_lost_node(),
+            // A busy node hasn't served the client, but the client hasn't lost that node either.
             Readiness::Busy => {}
             _ => {
                 cluster.record_served(self.instance, self.node.id());
@@ -136,8 +144,9 @@ impl ConnectionHandler<'_> {
             }
         }
 
-        let created = reply.result.as_ref().ok().and_then(|response| Response::objects(response).last());
-        summary.handle = summary.handle.or(created.map(|object| object.handle));
+        // A request that names no object is listed with the last object in its response, such as a new key.
+        let returned = reply.result.as_ref().ok().and_then(|response| Response::objects(response).last());
+        summary.handle = summary.handle.or(returned.map(|object| object.handle));
         let call = self.complete_call(connection, summary, error);
 
         if call.work == Work::Password && is_failed_login(call.code) {
@@ -153,7 +162,7 @@ impl ConnectionHandler<'_> {
     /// application gets. Only an older module that connects over TCP can't send that report.
     fn is_reported_by_module(&self, summary: &RequestSummary, code: ReturnCode) -> bool {
         let is_failed_lookup = summary.is_lookup && code == ReturnCode::OBJECT_HANDLE_INVALID;
-        is_failed_lookup && (self.protocol >= REPORTS_FAILURES || !self.channel.is_remote())
+        is_failed_lookup && (self.protocol >= FIRST_PROTOCOL_WITH_REPORTS || !self.channel.is_remote())
     }
 
     /// Combines the summary of a request with the request's error, if it had one.
@@ -202,7 +211,7 @@ impl ConnectionHandler<'_> {
         }
     }
 
-    /// Adds a call to the timeline that failed before it sent a request.
+    /// Adds a timeline entry for a call that failed before it could send a request.
     pub(super) fn add_failure_to_timeline(
         &self,
         connection: &Connection,
@@ -215,8 +224,8 @@ impl ConnectionHandler<'_> {
         self.add_to_timeline(call, Instant::now(), duration);
     }
 
-    /// Records that the client can no longer use this node, or has lost a request on it. If another node then
-    /// serves the client, the console shows a failover.
+    /// Records that the client can no longer use this node, or that a fault has broken its connection. If
+    /// another node then serves the client, the console shows a failover.
     pub(super) fn record_lost_node(&self) {
         if self.shared.is_measured() {
             self.interceptor.cluster.record_lost_node(self.instance, self.node.id());
@@ -229,9 +238,9 @@ impl ConnectionHandler<'_> {
             call.process = self.peer.process();
             call.program = Some(self.peer.program().to_owned()).filter(|name| !name.is_empty());
 
-            // Current clients report their failed calls themselves. The node has to list the errors of older
-            // clients, and the warnings about successful calls, which no client reports.
-            if self.protocol < REPORTS_FAILURES || !call.is_error() {
+            // Current clients report their failed calls themselves. The node adds what no client reports: the
+            // errors of older clients, and warnings about successful calls.
+            if self.protocol < FIRST_PROTOCOL_WITH_REPORTS || !call.is_error() {
                 timeline.add_failed(call.clone(), Moment::from_instant(now));
             }
         }

@@ -1,4 +1,5 @@
-//! Keeps the history from which the console explains calls: deleted keys, lost nodes and fired faults.
+//! Remembers the past events that the web console needs to explain calls: which keys were deleted, which
+//! clients have lost their node, and which faults have fired.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +17,7 @@ use super::{ClusterInterceptor, MAX_MAP_ENTRIES};
 /// The maximum number of deleted token objects that the history keeps.
 const MAX_DELETED_OBJECTS: usize = 1000;
 /// How soon after losing a node a client must reach another node for the switch to count as a failover. A
-/// client that takes longer was merely idle.
+/// client that takes longer is assumed to have been idle when it lost the node.
 const FAILOVER_WINDOW: Duration = Duration::from_secs(30);
 
 /// The past events of a cluster that can explain the results of later calls.
@@ -24,11 +25,12 @@ const FAILOVER_WINDOW: Duration = Duration::from_secs(30);
 pub(super) struct Causes {
     /// The most recently deleted token objects, newest first.
     deleted_objects: Mutex<VecDeque<DeletedObject>>,
-    /// For each client that has lost a node and hasn't been served since, that node and the time of the loss.
+    /// The node that a client has lost, and the time of the loss. The entry is removed when any node serves
+    /// the client again.
     lost_nodes: Mutex<HashMap<InstanceId, (NodeId, Moment)>>,
     /// Whether `lost_nodes` may have entries. While the flag is false, requests skip the map's lock.
     has_lost_nodes: AtomicBool,
-    /// How often each kind of fault has fired.
+    /// How many times each kind of fault has fired.
     fault_counts: Mutex<BTreeMap<&'static str, u64>>,
 }
 
@@ -58,8 +60,8 @@ impl ClusterInterceptor {
         self.causes.deleted_objects.lock().iter().find(|object| object.handle == handle).cloned()
     }
 
-    /// Records that a client has lost its connection to `node`, or was rejected there because the node is
-    /// disconnected from the cluster.
+    /// Records that a client has lost its connection to `node`, or that `node` has rejected the client's
+    /// request because the node is disconnected from the cluster.
     pub(crate) fn record_lost_node(&self, client: InstanceId, node: NodeId) {
         let mut lost_nodes = self.causes.lost_nodes.lock();
         if lost_nodes.len() < MAX_MAP_ENTRIES {
@@ -68,8 +70,8 @@ impl ClusterInterceptor {
         }
     }
 
-    /// Records that `node` has served a client. If the client has just lost another node, the timeline gets a
-    /// mark for the failover.
+    /// Records that `node` has served a client. If the client has just lost another node, adds a mark (an
+    /// event that the console shows) for the failover to the timeline.
     pub(crate) fn record_served(&self, client: InstanceId, node: NodeId) {
         if !self.causes.has_lost_nodes.load(Ordering::Relaxed) {
             return;
@@ -83,7 +85,7 @@ impl ClusterInterceptor {
         }
     }
 
-    /// Evicts the records of lost nodes that are too old to lead to a failover mark.
+    /// Evicts the records of lost nodes that are older than [`FAILOVER_WINDOW`].
     pub fn evict_lost_nodes(&self, now: Moment) {
         let mut lost_nodes = self.causes.lost_nodes.lock();
         lost_nodes.retain(|_, (_, lost_at)| now.since(*lost_at) < FAILOVER_WINDOW);
@@ -102,7 +104,7 @@ impl ClusterInterceptor {
         self.timeline.mark_again(mark.because(abbreviate(&fault.text)), Moment::now());
     }
 
-    /// Returns how often each of the [`FAULT_KINDS`] has fired, including the kinds that have never fired.
+    /// Returns how many times each of the [`FAULT_KINDS`] has fired, with 0 for kinds that haven't fired.
     pub fn faults_happened(&self) -> BTreeMap<&'static str, u64> {
         let counts = self.causes.fault_counts.lock();
         FAULT_KINDS.iter().map(|kind| (*kind, counts.get(kind).copied().unwrap_or(0))).collect()

@@ -1,8 +1,12 @@
-//! The state that applies to requests on their way to a node: injected faults, the fault plan, the simulated
-//! capacity of an HSM, and statistics.
+//! The state that can affect a request before it reaches a node: injected faults, the fault plan, the
+//! simulated capacity of an HSM, and statistics.
 //!
-//! A single atomic load, [`Faults::current`], tells a connection whether anything other than statistics
-//! applies.
+//! A single atomic load, [`Faults::current`], tells a connection whether it needs any of this state other
+//! than the statistics.
+//!
+//! A fault plan evaluates a PKCS#11 call when the client sends a *notification* that the call is about to
+//! start. The call's request follows as a separate message, so [`ClusterInterceptor`] stores the plan's
+//! decisions in between.
 
 mod causes;
 mod token_presence;
@@ -27,7 +31,7 @@ use crate::faults::plan::RunningPlan;
 use crate::statistics::Statistics;
 
 /// The maximum number of entries in each map that clients can fill, such as the map of pending faults. A
-/// client can't have more calls than this in progress at the same time.
+/// well-behaved client has far fewer calls in progress at the same time.
 const MAX_MAP_ENTRIES: usize = 10_000;
 
 /// A session of a client: the ID of the client's process, and that process's number for the session.
@@ -58,8 +62,9 @@ pub struct ClusterInterceptor {
     causes: Causes,
     /// The active fault plan, if one is loaded.
     pub plan: RwLock<Option<Arc<RunningPlan>>>,
-    /// The stack of plans that nested plans have suspended, innermost last. An entry is `None` if no plan was
-    /// active. A suspended plan sees no calls, but its events continue.
+    /// The plans that were suspended when a nested plan was loaded, most recently suspended last. An entry is
+    /// `None` if no plan was active at that time. A suspended plan evaluates no calls, but its events
+    /// continue.
     pub suspended_plans: Mutex<Vec<Option<Arc<RunningPlan>>>>,
     /// The simulated capacity of each node, or `None` if the capacity is unlimited.
     pub capacity: RwLock<Option<Capacity>>,
@@ -67,13 +72,15 @@ pub struct ClusterInterceptor {
     pub token: TokenPresence,
     /// The faults that the plan has assigned to the next request of each session.
     pending_faults: Mutex<HashMap<ClientSession, PendingFault>>,
-    /// An evaluator without faults, which numbers the calls of a recording while no plan is loaded.
+    /// An evaluator without faults. While no plan is loaded, it numbers the calls for
+    /// `strongroom trace record`.
     default_evaluator: RwLock<Evaluator>,
-    /// The outcomes that wait for their clients to send `CallQuery::Rest`, keyed by client and outcome ID.
+    /// The outcomes that haven't been applied yet, keyed by client and outcome ID. See
+    /// [`Self::defer_outcome`].
     deferred_outcomes: Mutex<HashMap<(InstanceId, u64), Outcome>>,
     next_deferred_id: AtomicU64,
-    /// For each session whose current call a `rate` fault has rejected, the line of that fault in the plan.
-    /// The client retries the call's notification, and the recording then attributes the call to that fault.
+    /// For each session whose current call was rejected by a `rate` fault, the line number of that fault in
+    /// the plan. When the client's retry gets through, a recording of the call still shows that fault.
     throttled_calls: Mutex<HashMap<ClientSession, usize>>,
 }
 
@@ -84,17 +91,17 @@ pub(crate) struct PendingFault {
     pub(crate) drop_point: Option<DropPoint>,
     /// How long the fault has already delayed the call.
     pub(crate) delay: Duration,
-    /// The line of the fault in the plan.
+    /// The line number of the fault in the plan.
     pub(crate) line: Option<usize>,
-    /// The unusual kind of signature that the node must produce.
+    /// The valid but rare kind of signature that the node must produce, such as one with a leading zero.
     pub(crate) signature: Option<UnusualAnswer>,
 }
 
 /// Returns whether a library has sent a request for its own purposes, and not on behalf of the application.
 ///
-/// Such a request notifies or reports a call, checks the client's caches, or queries how AWS CloudHSM would
-/// respond. It meets no faults and isn't counted, so that observing an application changes neither the
-/// application's behavior nor the metrics.
+/// Examples are a call notification, a report about a finished call, a check of the client's caches, and a
+/// query about how AWS CloudHSM would respond. Such a request is exempt from faults and isn't counted, so
+/// that observing an application changes neither the application's behavior nor the metrics.
 pub(crate) fn is_observer_request(envelope: &Envelope) -> bool {
     matches!(envelope.request, Request::Notify(_))
         || envelope.request.is_beside_call(envelope.extras.as_deref())
@@ -122,6 +129,7 @@ impl ClusterInterceptor {
     /// Returns whether every request must be intercepted, because the cluster has a fault plan or a capacity
     /// limit, or its token has ever been removed.
     pub fn is_active(&self) -> bool {
+        // A past removal counts, because a process that has missed it must still lose its sessions.
         self.plan.read().is_some() || self.capacity.read().is_some() || self.token.removed_at() != 0
     }
 
@@ -146,7 +154,7 @@ impl ClusterInterceptor {
     }
 
     /// Assigns a fault to the next request of a session. The fault replaces any fault that is still pending
-    /// because an earlier call sent no request.
+    /// because an earlier call sent no request. Passing `PendingFault::default()` only clears that fault.
     pub(crate) fn set_pending_fault(&self, session: ClientSession, fault: PendingFault) {
         let mut pending_faults = self.pending_faults.lock();
         if fault != PendingFault::default() && pending_faults.len() < MAX_MAP_ENTRIES {
@@ -161,8 +169,10 @@ impl ClusterInterceptor {
         self.pending_faults.lock().remove(&session).unwrap_or_default()
     }
 
-    /// Stores an outcome until the client sends `CallQuery::Rest`. Returns the ID for that query, or `None`
-    /// if too many outcomes are stored already.
+    /// Stores an outcome that takes time to apply, so that the node can reply to the notification first. The
+    /// client then sends `CallQuery::Rest` with the returned ID to have the outcome applied.
+    ///
+    /// Returns `None` if too many outcomes are stored already.
     pub(crate) fn defer_outcome(&self, instance: InstanceId, outcome: &Outcome) -> Option<u64> {
         let mut deferred_outcomes = self.deferred_outcomes.lock();
         if deferred_outcomes.len() >= MAX_MAP_ENTRIES {
@@ -188,7 +198,8 @@ impl ClusterInterceptor {
         }
     }
 
-    /// Removes and returns the line of the `rate` fault that rejected an earlier attempt of a session's call.
+    /// Removes and returns the line number of the `rate` fault that rejected an earlier attempt at a
+    /// session's current call.
     pub(crate) fn take_throttled(&self, session: ClientSession) -> Option<usize> {
         self.throttled_calls.lock().remove(&session)
     }

@@ -14,8 +14,8 @@ pub struct TokenPresence {
     is_removed: AtomicBool,
     /// The time of the last removal in microseconds since 1970, or 0 if the token was never removed.
     removed_at: AtomicU64,
-    /// The latest timestamp that was handed out. Timestamps strictly increase, even if the system clock is
-    /// set back, so that a removal is always ordered unambiguously against a client's query.
+    /// The latest timestamp given to a removal or to a client's query. Timestamps strictly increase, even if
+    /// the system clock is set back, so that it's clear whether a removal came before or after a query.
     latest_time: Mutex<u64>,
 }
 
@@ -41,7 +41,7 @@ impl TokenPresence {
         self.removed_at.load(Ordering::Relaxed)
     }
 
-    /// Returns the response to a client's query about the last removal.
+    /// Returns the response to a client's query about the last removal. The query gets a new timestamp.
     pub(crate) fn last_removal(&self) -> LastRemoval {
         let mut latest_time = self.latest_time.lock();
         let now = next_timestamp(&mut latest_time);
@@ -54,7 +54,7 @@ pub(crate) fn removal_error(code: ReturnCode) -> Error {
     Error::new(code, "the token was removed from its slot (fault plan)")
 }
 
-/// Returns a new timestamp in microseconds since 1970: the system time, but always later than `latest_time`.
+/// Advances `latest_time` to the system time in microseconds since 1970, but by at least 1, and returns it.
 fn next_timestamp(latest_time: &mut u64) -> u64 {
     let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let now = u64::try_from(since_1970.as_micros()).unwrap_or_default();

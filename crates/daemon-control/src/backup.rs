@@ -1,4 +1,7 @@
 //! The control messages that create, verify and manage backups.
+//!
+//! A backup covers either one cluster or the whole *installation*: all clusters, AWS APIs and configuration
+//! files of the daemon. A backup's file is called its *archive*.
 
 use std::path::PathBuf;
 
@@ -36,7 +39,7 @@ pub enum BackupCommand {
     Verify {
         /// The archive to verify.
         source: BackupSource,
-        /// The only root keys to try, or `None` to use the daemon's own keys.
+        /// The root keys with which to decrypt the archive, or `None` to use the daemon's own keys.
         keys: Option<KeyCopies>,
     },
     /// Copies a backup to a new backup that never expires, or exports its archive to a file.
@@ -95,7 +98,7 @@ pub struct RotatedKeys {
     pub external_source: Option<String>,
 }
 
-/// A copy of an installation's two root keys.
+/// A copy of an installation's two root keys, which encrypt its clusters and backups.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KeyCopies {
     /// The content of `root.key`.
@@ -122,20 +125,21 @@ pub struct VerifiedBackup {
     pub serial: String,
     /// When the backup was created, in seconds since 1970.
     pub created: u64,
-    /// The number of officers and crypto users in the cluster.
+    /// The number of users in the cluster, counting both officers and crypto users.
     pub users: u64,
     /// The number of token objects in the cluster.
     pub objects: u64,
     /// Whether the backup covers a whole installation. If so, `serial`, `users` and `objects` describe only
     /// the first cluster.
     pub is_installation: bool,
-    /// The name, the number of users and the number of objects of each cluster. Archives in formats 1 and 2
-    /// don't store a name.
+    /// Each cluster as `(name, number of users, number of objects)`. Archives in formats 1 and 2 don't store
+    /// a name.
     pub clusters: Vec<(String, u64, u64)>,
-    /// The name of each AWS API, with the number of its resources of each kind.
+    /// Each AWS API as `(name, resources)`, where each resource entry is `(kind, count)`.
     pub apis: Vec<(String, Vec<(String, u64)>)>,
     /// The names of the files and CAs in the archive.
     pub files: Vec<String>,
-    /// The parts that are missing from the archive, because the daemon couldn't read them during the backup.
+    /// The parts of the installation that are missing from the archive, because the daemon couldn't read them
+    /// during the backup.
     pub missing: Vec<String>,
 }

@@ -1,4 +1,5 @@
-//! The command's end of the control socket: sends one request to the daemon and waits for the response.
+//! The client side of the daemon's control socket, which the `strongroom` command uses to send one request
+//! and wait for the response.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,8 +23,8 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(120);
 const LONG_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The timeout for status and shutdown requests, to which a healthy daemon responds immediately.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
-/// In portable mode, how long the command waits for the port in the port file to respond. After that time,
-/// the home directory's lock decides whether a daemon is running.
+/// In portable mode, how long the command waits for a connection before it checks whether a daemon is running
+/// at all. See [`connect`].
 const SILENT_PORT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The reason why a request to the daemon failed.
@@ -138,7 +139,8 @@ pub fn call<T: FromResponse>(home: &Home, request: ControlRequest) -> Result<T, 
         Err(error) => return Err(ControlError::from_io(error, home, timeout)),
     };
 
-    // A response that can't be decoded is also treated as coming from another version of the daemon.
+    // A response that has the right version number but can't be decoded is also reported as a version
+    // mismatch.
     if peek_version(message) == Some(VERSION)
         && let Ok(Versioned { body, .. }) = decode(message)
     {
@@ -186,16 +188,14 @@ fn connect(home: &Home) -> io::Result<Option<Stream>> {
         return try_connect(home, CONNECT_TIMEOUT);
     }
 
-    // A port file outlives a daemon that was killed, and an unrelated program that never responds may have
-    // taken over the port. The lock shows whether a daemon is running, but it's tested only after a timeout,
-    // because the test itself can keep a starting daemon from acquiring the lock.
+    // In portable mode (Windows and macOS), the control socket is a file that names a loopback port. That
+    // file outlives a killed daemon, and an unrelated program that never responds may have taken over the
+    // port. So try briefly first, and then use the home directory's lock to see whether a daemon is running.
+    // The lock isn't tested first, because the test can keep a starting daemon from acquiring it.
     match try_connect(home, SILENT_PORT_TIMEOUT) {
         Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-            if home.is_taken() {
-                try_connect(home, CONNECT_TIMEOUT)
-            } else {
-                Ok(None)
-            }
+            let is_daemon_running = home.is_taken();
+            if is_daemon_running { try_connect(home, CONNECT_TIMEOUT) } else { Ok(None) }
         }
         result => result,
     }

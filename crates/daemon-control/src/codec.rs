@@ -1,5 +1,5 @@
-//! The encoding that the control socket and remote fault connections share: one frame per message, which
-//! starts with the protocol version.
+//! The encoding that the control socket and the connections for remote faults share. Each message is one
+//! length-prefixed frame, which contains the protocol version and then the body, both encoded with postcard.
 
 use std::io::{self, Write};
 
@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use strongroom_wire::{decode, encode};
 use zeroize::Zeroize;
 
-/// The maximum size of a request, in bytes. A response may fill a whole frame, because it can list thousands
-/// of backups.
-pub(crate) const MAX_REQUEST: usize = 1024 * 1024;
+/// The maximum length of a request, in bytes. Responses have the higher limit of a frame, because they can
+/// list thousands of backups.
+pub(crate) const MAX_REQUEST_LEN: usize = 1024 * 1024;
 
 /// A message with its protocol version. The version comes first in every release, so that a peer can read the
 /// version even if it can't decode the body.
@@ -35,6 +35,7 @@ pub(crate) fn peek_version(message: &[u8]) -> Option<u16> {
     #[derive(Deserialize)]
     struct Version(u16);
 
-    // postcard encodes a `u16` in one to three bytes, and `decode` needs a slice of exactly the right length.
+    // postcard encodes a `u16` in one to three bytes, and `decode` rejects trailing bytes, so try each
+    // length.
     (1..=3).find_map(|len| decode::<Version>(message.get(..len)?).ok()).map(|Version(version)| version)
 }

@@ -1,4 +1,5 @@
-//! The control messages for testing applications: fault plans, recordings, failed calls and the console.
+//! The control messages for testing applications: fault plans, recordings of calls, failed calls and the web
+//! console.
 
 use std::net::SocketAddr;
 
@@ -45,7 +46,8 @@ pub struct FaultPlanStatus {
     pub age_ms: u64,
     /// The counts of each fault in the plan.
     pub faults: Vec<FaultStatus>,
-    /// Warnings about faults that can't fire, because another fault hides them or their event was impossible.
+    /// Warnings about faults that can't fire, because another fault hits their calls first, or because the
+    /// daemon couldn't perform their action.
     pub problems: Vec<String>,
 }
 
@@ -101,9 +103,9 @@ pub struct FailedCall {
     pub reason: Option<String>,
 }
 
-/// The process that made a failed call, and the place where the call failed.
+/// The process that made a failed call, and the node and the fault that were involved.
 ///
-/// The origin isn't part of [`FailedCall`], because older commands rely on the encoding of that type.
+/// These fields aren't part of [`FailedCall`], because older commands rely on the encoding of that type.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CallOrigin {
     /// The name of the calling program.
@@ -112,6 +114,6 @@ pub struct CallOrigin {
     pub process: Option<u32>,
     /// The node at which the call failed, or `None` if the call reached no node.
     pub node: Option<u16>,
-    /// The line in the plan of the fault that hit the call.
+    /// The line number, in the fault plan, of the fault that hit the call.
     pub fault: Option<usize>,
 }

@@ -1,4 +1,4 @@
-//! The control messages for installations that several machines share through etcd.
+//! The control messages for daemons on several machines that share their clusters through etcd.
 
 use std::path::PathBuf;
 
@@ -9,8 +9,8 @@ use strongroom_model::Blob;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StoreSettings {
-    /// The address of etcd, as `etcd://HOST:PORT`. Several members are separated by commas, and a prefix for
-    /// Strongroom's keys can follow after a slash.
+    /// The address of etcd, as `etcd://HOST:PORT`. The addresses of several etcd servers are separated by
+    /// commas. A slash and a prefix for Strongroom's etcd keys may follow.
     pub etcd: String,
     /// The file with the CA certificates that the daemon trusts for etcd's server certificates.
     #[serde(default)]
@@ -23,7 +23,7 @@ pub struct StoreSettings {
     pub key_file: Option<PathBuf>,
 }
 
-/// An invitation with which another machine can join the installation.
+/// An invitation that lets another machine join, and then serve the shared clusters too.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invited {
     /// The secret text that the user passes to `strongroom join` on the other machine.

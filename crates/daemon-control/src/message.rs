@@ -1,4 +1,11 @@
 //! The requests and responses of the control protocol.
+//!
+//! Variants are encoded by their position, so new ones go at the end, and related ones aren't always
+//! adjacent.
+//!
+//! The *installation* is everything that a daemon stores: its clusters, the records of its AWS APIs, and its
+//! configuration files. Each of those is a [`Part`]. Some requests are meant for tests, and work only if the
+//! daemon's configuration allows fault plans.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -22,7 +29,8 @@ use super::unfired::UnfiredFaults;
 
 pub use strongroom_cluster::{Certificates as ClusterCertificates, Officers, RENEWAL_PERIOD, Renewal};
 
-/// The version of the control protocol. If the versions of a command and a daemon differ, the request fails.
+/// The version of the control protocol. A request fails if the command and the daemon have different
+/// versions.
 pub(crate) const VERSION: u16 = 13;
 
 /// A request from the `strongroom` command to the daemon. The documentation of each variant names the
@@ -47,7 +55,7 @@ pub enum ControlRequest {
         /// The cluster's name.
         cluster: String,
     },
-    /// Removes a node once its calls in progress have finished. Returns [`ControlResponse::Cluster`].
+    /// Removes a node after it has finished its current calls. Returns [`ControlResponse::Cluster`].
     RemoveNode {
         /// The cluster's name.
         cluster: String,
@@ -58,18 +66,20 @@ pub enum ControlRequest {
     AuditHeads,
     /// Creates, lists, restores or deletes backups. The response depends on the [`BackupCommand`].
     Backup(BackupCommand),
-    /// Replaces the installation's root keys. Returns [`ControlResponse::RotatedKeys`].
+    /// Replaces the root keys, which encrypt all clusters and backups. Returns
+    /// [`ControlResponse::RotatedKeys`].
     RotateRootKeys {
         /// The new keys, or `None` to generate random keys.
         keys: Option<KeyCopies>,
-        /// Whether to abandon the keys to which another machine has already rotated.
+        /// Whether to proceed although another machine has already rotated to different keys. Those keys are
+        /// then discarded.
         force: bool,
     },
-    /// Makes the daemon serve a store in the home directory although the store doesn't match its commit
-    /// marker. Returns [`ControlResponse::Status`].
+    /// Makes the daemon serve a part although its store doesn't match its commit marker, the file that
+    /// records the last acknowledged change. Returns [`ControlResponse::Status`].
     AcceptStore(Part),
-    /// Immediately retries opening the parts that are unavailable because disk space or a permission was
-    /// missing. Returns [`ControlResponse::Status`].
+    /// Immediately tries again to open the parts that are unavailable because of a full disk or a missing
+    /// permission. Returns [`ControlResponse::Status`].
     RetryUnserved,
     /// Confirms that the system clock is correct after it has jumped. Returns [`ControlResponse::Status`].
     ConfirmClock,
@@ -107,7 +117,8 @@ pub enum ControlRequest {
         /// The cluster's name.
         cluster: String,
     },
-    /// Replaces a cluster's masking key. Returns [`ControlResponse::Cluster`].
+    /// Replaces the masking key, which encrypts a cluster's key material in its store. Returns
+    /// [`ControlResponse::Cluster`].
     RotateMaskingKey {
         /// The cluster's name.
         cluster: String,
@@ -155,8 +166,7 @@ pub enum ControlRequest {
         /// The address for the metrics server, or `None` not to start that server.
         metrics: Option<SocketAddr>,
     },
-    /// Makes the daemon store all clusters that are created later in etcd. Returns
-    /// [`ControlResponse::Status`].
+    /// Makes the daemon store all future clusters in etcd. Returns [`ControlResponse::Status`].
     UseEtcd(StoreSettings),
     /// Moves a cluster's store to etcd, or back to the home directory. Returns [`ControlResponse::Cluster`].
     MoveStore {
@@ -167,7 +177,7 @@ pub enum ControlRequest {
     },
     /// Creates an invitation with which another machine can join. Returns [`ControlResponse::Invited`].
     Invite,
-    /// Stops the daemon once its calls in progress have finished. Returns [`ControlResponse::Ending`] without
+    /// Stops the daemon after it has finished its current calls. Returns [`ControlResponse::Ending`] without
     /// waiting for the daemon to exit.
     Shutdown,
     /// Lists the token objects of all users. The daemon must allow fault plans. Returns
@@ -180,18 +190,19 @@ pub enum ControlRequest {
     /// [`ControlResponse::Objects`], sorted by label if `by_label` is set, and otherwise by handle.
     ///
     /// A long list is truncated, but always ends with the last matching key. The truncated list therefore has
-    /// the same common prefix as the full list.
+    /// the same common prefix as the full list, and the shell doesn't complete too much.
     Keys {
         /// The cluster's name.
         cluster: String,
-        /// True if `begins` is the prefix of a label, and false if it's the prefix of a key reference.
+        /// True if `begins` is the prefix of a label, and false if it's the prefix of a printed handle.
         by_label: bool,
         /// The prefix to match.
         begins: String,
     },
     /// Queries the current problems of the daemon and of each cluster. Returns [`ControlResponse::Troubles`].
     Troubles,
-    /// Stops the console, and discards its saved address and token. Returns [`ControlResponse::Monitor`].
+    /// Stops the console, and discards its saved address and access token. Returns
+    /// [`ControlResponse::Monitor`].
     StopConsole,
     /// Queries whether the daemon hashes passwords at the lowest cost. Returns
     /// [`ControlResponse::FastPasswordHashes`].
@@ -258,13 +269,14 @@ pub enum ControlRequest {
     /// Creates the KMS keys that a seed file declares. The daemon must allow fault plans. Returns
     /// [`ControlResponse::SeededKms`].
     SeedKms(SeedKms),
-    /// Creates a cluster whose officers already have approval keys. Returns [`ControlResponse::Created`].
+    /// Creates a cluster whose officers already have keys for approving quorum operations. Returns
+    /// [`ControlResponse::Created`].
     CreateClusterWithOfficers {
         /// The parameters of the new cluster.
         cluster: CreateCluster,
         /// The token's label, or `None` to use the cluster's name.
         label: Option<String>,
-        /// The officers to create, and their quorum.
+        /// The officers to create, and how many of them must approve an operation.
         officers: Officers,
     },
     /// Checks a password against a user's password hash. Unlike a failed login, a wrong password here can't
@@ -279,16 +291,17 @@ pub enum ControlRequest {
         /// The password to check, or `None` to check only whether the user exists.
         password: Option<Blob>,
     },
-    /// Queries a cluster's quorum values. Returns [`ControlResponse::QuorumSettings`].
+    /// Queries how many approvals each kind of operation needs in a cluster. Returns
+    /// [`ControlResponse::QuorumSettings`].
     QuorumSettings {
         /// The cluster's name.
         cluster: String,
     },
-    /// Notifies the daemon that the command is about to write a file that the inventory lists. If the
-    /// previous file is missing or corrupt, the daemon records that, so that the new file doesn't hide the
-    /// loss. Returns [`ControlResponse::Done`].
+    /// Notifies the daemon that the command is about to write a file that the daemon monitors for loss. If
+    /// the existing file is missing or corrupt, the daemon records that first, so that the new file doesn't
+    /// hide the loss. Returns [`ControlResponse::Done`].
     NoteWriting(ListedFile),
-    /// Makes the daemon record the current slots of `client.toml`. Returns that record as
+    /// Makes the daemon record which cluster is in which slot of `client.toml`. Returns that record as
     /// [`ControlResponse::Slots`].
     Slots,
     /// Hides a cluster from applications, or allows the cluster to get a slot again. Returns
@@ -343,7 +356,7 @@ pub enum Fault {
         /// The percentage of calls to hit. 0 ends the fault.
         percent: u8,
     },
-    /// Rejects randomly chosen calls with `CKR_FUNCTION_FAILED` and the response code 187, which is how
+    /// Rejects randomly chosen calls with `CKR_FUNCTION_FAILED` and the response code 187, which is how AWS
     /// CloudHSM reports that it's busy.
     Throttle {
         /// The percentage of calls to hit. 0 ends the fault.
@@ -365,7 +378,8 @@ pub struct CreateCluster {
     pub nodes: u16,
     /// The set of rules that the cluster enforces.
     pub profile: Profile,
-    /// The HSM type, mode and quirks that the cluster emulates with the `cloudhsm` profile.
+    /// The HSM type, mode and optional behaviors (quirks) of AWS CloudHSM that the cluster emulates with the
+    /// `cloudhsm` profile.
     pub cloudhsm_options: CloudHsmOptions,
     /// The password of the officer `admin`, which must be `None` if and only if `uninitialized` is set.
     pub officer_password: Option<Blob>,
@@ -380,6 +394,7 @@ pub struct CreateCluster {
     pub own_ca: bool,
 }
 
+// The derived `Debug` isn't used, because this implementation omits the fields with passwords.
 impl fmt::Debug for CreateCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CreateCluster")
@@ -457,7 +472,7 @@ pub enum ControlResponse {
     },
     /// A list of a cluster's token objects, sorted by handle unless the request specifies another order.
     Objects(Vec<ObjectSummary>),
-    /// The problems of each cluster, starting with the cluster whose problem is the most severe.
+    /// The problems of each cluster, starting with the cluster that has the most severe problem.
     Troubles(Vec<ClusterProblems>),
     /// Whether the daemon hashes passwords at the lowest cost.
     FastPasswordHashes(bool),
@@ -479,7 +494,7 @@ pub enum ControlResponse {
     SeededKms(SeededKms),
     /// The result of checking a password.
     PasswordCheck(PasswordCheck),
-    /// A cluster's quorum values.
+    /// The number of approvals that each kind of operation needs in a cluster.
     QuorumSettings(QuorumSettings),
     /// The request has succeeded and has no result.
     Done,

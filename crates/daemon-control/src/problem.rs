@@ -1,5 +1,6 @@
-//! The control messages that report problems of the daemon and its clusters, for `strongroom status` and the
-//! console. `docs/reference/troubles.md` lists the problems for users.
+//! The control messages that report the problems of the daemon and its clusters, such as a full disk or a
+//! stopped node. `strongroom status` and the web console show them. `docs/reference/troubles.md` lists them
+//! for users, under the name *troubles*.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{NodeId, ReturnCode};
@@ -16,7 +17,7 @@ pub struct ClusterProblems {
 
 /// A problem that needs the operator's attention.
 ///
-/// The messages have no final period. They may contain labels and other strings that users have chosen.
+/// `text` and `cause` have no final period. They may contain labels and other strings that users have chosen.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Problem {
     /// Whether the problem keeps something from working.
@@ -41,7 +42,7 @@ pub enum Severity {
     Bad,
 }
 
-/// The part of an installation that a problem concerns.
+/// The subject of a problem.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum About {
     /// The cluster as a whole.
@@ -59,7 +60,7 @@ pub enum About {
     },
     /// The cluster's fault plan.
     Plan,
-    /// The daemon or its installation, as opposed to a single cluster.
+    /// The daemon or its files, as opposed to a single cluster.
     Daemon,
     /// Several or all nodes of the cluster.
     Nodes,
@@ -68,7 +69,7 @@ pub enum About {
 }
 
 impl ClusterProblems {
-    /// The name under which the daemon's own problems are listed. It isn't a valid name for a cluster.
+    /// The name under which the daemon's own problems are listed. No cluster can have this name.
     pub const DAEMON: &str = "(daemon)";
 
     /// Returns whether these problems belong to the daemon itself and not to a cluster.
@@ -76,7 +77,8 @@ impl ClusterProblems {
         self.name == Self::DAEMON
     }
 
-    /// Adds the options that select `target` to all commands that the problems' causes suggest.
+    /// Adds the `--home` and `--cluster` options for `target` to each command that a problem's `cause`
+    /// suggests.
     pub fn complete_commands(&mut self, target: &CommandTarget) {
         for cause in self.troubles.iter_mut().filter_map(|problem| problem.cause.as_mut()) {
             *cause = target.complete(cause).into_owned();
@@ -90,8 +92,8 @@ impl ClusterProblems {
 }
 
 impl Problem {
-    /// The `text` of the problem that the daemon reports while it can't reach etcd. That problem disconnects
-    /// all of the daemon's nodes.
+    /// The `text` of the problem that the daemon reports while it can't reach etcd. All of the daemon's nodes
+    /// are disconnected during that time.
     pub const ETCD_UNREACHABLE: &str = "The daemon can't reach etcd";
 
     /// Returns the `text` of the problem that the daemon reports while two machines use the name `cluster`
@@ -119,8 +121,8 @@ impl Problem {
 
     /// Returns whether this problem makes `strongroom status --check` fail.
     ///
-    /// Containers use that command as their health check. The check therefore ignores faults that tests
-    /// inject, and problems that any client can cause.
+    /// Containers use that command as their health check. The check therefore ignores problems about nodes,
+    /// plans, calls and users, because tests inject those on purpose, or any client can cause them.
     pub fn fails_check(&self) -> bool {
         self.severity == Severity::Bad && matches!(self.about, About::Daemon | About::Cluster)
     }

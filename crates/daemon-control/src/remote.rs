@@ -1,8 +1,11 @@
-//! The protocol for remote faults, used by clients that can't reach the control socket, such as tests in
-//! another container.
+//! The protocol with which remote clients inject faults. It serves clients that can't reach the control
+//! socket, such as tests in another container.
 //!
-//! Remote requests have their own type, [`FaultRequest`]. A remote client therefore can't even express any
-//! other control request, or address any cluster other than the one whose port it has connected to.
+//! A connection carries one request and its response, each as a [`Versioned`] message. The request's body is
+//! the name of the cluster that the client expects, if any, and a [`FaultRequest`].
+//!
+//! Because remote requests have their own type, a remote client can't express any other control request. It
+//! also can't address any cluster other than the one whose port it has connected to.
 
 use std::io::{self, Read, Write};
 use std::time::{Duration, Instant};
@@ -14,7 +17,7 @@ use strongroom_tls::Session;
 use strongroom_wire::{Frames, Stream, decode};
 
 use super::client::{ControlError, extract_content};
-use super::codec::{MAX_REQUEST, Versioned, peek_version, send};
+use super::codec::{MAX_REQUEST_LEN, Versioned, peek_version, send};
 use super::fault_plan::FaultPlanCommand;
 use super::message::{ControlRequest, ControlResponse, Fault, RequestError};
 use super::response::FromResponse;
@@ -22,9 +25,9 @@ use super::response::FromResponse;
 /// The version of the protocol for remote faults. It's independent of the control protocol's version, because
 /// a test kit in one container must keep working with a newer daemon in another container.
 const VERSION: u16 = 12;
-/// The default TCP port for remote faults, which is just below the ports of the nodes.
+/// The default TCP port for remote faults, which is just below the nodes' ports.
 pub const FAULT_PORT: u16 = 2222;
-/// The timeout for the TLS handshake and the transfer of the request together.
+/// The total time allowed for the TLS handshake and the transfer of the request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a client waits for the daemon's response. Starting a node can be slow, because the node reads its
 /// whole store.
@@ -60,7 +63,7 @@ pub struct FaultConnection {
 }
 
 impl FaultConnection {
-    /// Wraps a connected socket. If `tls` has a session, performs the TLS handshake first.
+    /// Wraps a connected socket. If `tls` is given, performs the TLS handshake first.
     ///
     /// # Errors
     ///
@@ -77,7 +80,7 @@ impl FaultConnection {
 
     /// Sends a request as the client, and returns the content of the daemon's response.
     ///
-    /// If `cluster` has a name, the daemon rejects the request unless the port belongs to that cluster.
+    /// If `cluster` is given, the daemon rejects the request unless the port belongs to that cluster.
     ///
     /// # Errors
     ///
@@ -107,7 +110,7 @@ impl FaultConnection {
         cluster: &str,
         handle: impl FnOnce(FaultRequest) -> Result<ControlResponse, RequestError>,
     ) -> io::Result<()> {
-        let mut body = match self.receive::<(Option<String>, FaultRequest)>(MAX_REQUEST)? {
+        let mut response = match self.receive::<(Option<String>, FaultRequest)>(MAX_REQUEST_LEN)? {
             None => Err(RequestError::version_mismatch()),
             Some((Some(requested), _)) if requested != cluster => Err(RequestError::Failed(format!(
                 "this port is for the faults of another cluster, {cluster}: set STRONGROOM_FAULT_PORT"
@@ -115,12 +118,13 @@ impl FaultConnection {
             Some((_, request)) => handle(request),
         };
 
-        // Released clients decode the set of quirks as 32 bits, so later quirks are left out.
-        if let Ok(ControlResponse::Cluster(status)) = &mut body {
+        // Released clients decode the set of quirks (optional CloudHSM behaviors) as 32 bits, so remove the
+        // quirks that don't fit.
+        if let Ok(ControlResponse::Cluster(status)) = &mut response {
             status.cloudhsm_options.quirks = status.cloudhsm_options.quirks.in_32_bits();
         }
 
-        send(&mut self, &Versioned { version: VERSION, body })
+        send(&mut self, &Versioned { version: VERSION, body: response })
     }
 
     /// Reads one message of at most `max_len` bytes. Returns `None` if the peer uses another protocol

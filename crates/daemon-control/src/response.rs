@@ -12,7 +12,7 @@ use super::{
     RecordedCalls, Restored, RotatedKeys, SeededKms, Slots, Status, UnfiredFaults, VerifiedBackup,
 };
 
-/// A type that is the content of some variants of [`ControlResponse`].
+/// A type that one or more variants of [`ControlResponse`] carry as their content.
 pub trait FromResponse: Sized {
     /// Returns the content of `response`, or `None` if the response's variant doesn't carry this type.
     fn from_response(response: ControlResponse) -> Option<Self>;

@@ -1,4 +1,7 @@
 //! The control messages that request a restore from a backup, and describe its plan and its result.
+//!
+//! The *installation* is everything that a daemon stores. It consists of [`Part`]s, which are restored
+//! independently: each cluster, the records of each AWS API, and the configuration files.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -13,12 +16,12 @@ use super::backup::{BackupSource, KeyCopies, Part};
 pub struct RestoreRequest {
     /// The backup archive to restore from.
     pub source: BackupSource,
-    /// The root keys of the installation that created the backup, if that is a different installation.
+    /// The root keys that decrypt the backup, if a different installation created it.
     pub keys: Option<KeyCopies>,
     /// The parts of the archive to restore.
     pub selection: Selection,
-    /// Whether the restore may replace clusters that have no objects, and unavailable parts whose problem
-    /// could be fixed without this backup.
+    /// Whether the restore may also replace clusters that have no objects, and unavailable parts that could
+    /// be repaired without this backup.
     pub replace: bool,
     /// Whether to also restore the settings that run a program, weaken protection or send data elsewhere.
     pub all_settings: bool,
@@ -37,20 +40,20 @@ pub enum Selection {
     Cluster(ClusterSelection),
 }
 
-/// The options for restoring one cluster. The restore's plan chooses a value for each option that is `None`.
+/// The options for restoring one cluster. The daemon chooses a value for each option that is `None`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSelection {
     /// The name of the restored cluster.
     pub name: String,
     /// The name of the cluster in the archive.
     pub source: Option<String>,
-    /// The number of nodes of the restored cluster.
+    /// The number of nodes in the restored cluster.
     pub nodes: u16,
     /// The token label of the restored cluster.
     pub label: Option<String>,
 }
 
-/// The cluster that restoring a [`ClusterSelection`] creates.
+/// The cluster that is created when a [`ClusterSelection`] is restored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedCluster {
     /// The token's label.
@@ -80,10 +83,10 @@ pub struct PlanSummary {
     pub cluster: Option<PlannedCluster>,
     /// The clusters that aren't restored although they are missing, each with the reason.
     pub skipped: Vec<String>,
-    /// The data that is lost with this restore.
+    /// Descriptions of the data that this restore loses.
     pub lost: Vec<String>,
-    /// The items that were deleted, replaced or revoked after the backup, and that the restore makes valid
-    /// again.
+    /// Descriptions of the items that the restore makes valid again, although they were deleted, replaced or
+    /// revoked after the backup.
     pub revived: Vec<String>,
 }
 

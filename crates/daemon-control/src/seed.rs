@@ -1,4 +1,4 @@
-//! The control messages that create the KMS keys which a seed file declares.
+//! The control messages that create KMS keys from a seed file, which declares the keys that a test needs.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::Blob;
@@ -19,9 +19,9 @@ pub struct SeedKms {
 pub struct SeededKms {
     /// The account that owns the seed file's keys.
     pub account: String,
-    /// The region that has the seed file's keys.
+    /// The region in which the keys were created.
     pub region: String,
-    /// The aliases that already pointed to a different key than the seed file declares, and were left
-    /// unchanged.
+    /// The aliases that already point to a different key than the one that the seed file declares. They were
+    /// left unchanged.
     pub moved_aliases: Vec<String>,
 }

@@ -14,20 +14,23 @@ use strongroom_daemon_home::{Home, HomeError, check_private, check_socket_path};
 use strongroom_os::socket::{Access, Listener, Listening};
 use strongroom_wire::{Frames, Stream, decode};
 
-use super::codec::{MAX_REQUEST, Versioned, peek_version, send};
+use super::codec::{MAX_REQUEST_LEN, Versioned, peek_version, send};
 use super::message::{ControlRequest, ControlResponse, RequestError, VERSION};
 
 /// How long a client may take to send its request, and to read the response.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a stopping daemon waits for the requests that are in progress.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
-/// The maximum number of requests that are handled concurrently. Further clients wait to be accepted.
+/// The maximum number of requests that are handled concurrently. Further clients wait in the socket's
+/// backlog.
 const MAX_CONCURRENT_REQUESTS: usize = 32;
-/// How long a new request waits for the worker thread to become idle. The worker may have sent its previous
-/// response only a moment ago, and not have finished yet.
+/// How long a new request waits for the worker thread to become idle before it gets its own thread. The
+/// worker may have sent its previous response only a moment ago, and still be cleaning up.
 const WORKER_IDLE_TIMEOUT: Duration = Duration::from_millis(2);
 /// How long the server waits before it accepts the next connection after `accept` has failed.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The permission bits for the group and for other users, none of which the socket may have.
+const GROUP_AND_OTHER_BITS: u32 = 0o077;
 
 /// The part of the daemon that executes control requests.
 pub trait Handler: Send + Sync {
@@ -37,10 +40,10 @@ pub trait Handler: Send + Sync {
 
 /// The server for a daemon's control socket. Dropping the value closes the socket.
 ///
-/// A single worker thread handles requests that arrive one after another. With a new thread for every
-/// request, each of glibc's malloc arenas would end up holding the memory of the largest request. A request
-/// that arrives while another is in progress gets its own thread, because removing a node can take half a
-/// minute.
+/// Requests that arrive one after another all run on one worker thread, which saves memory: with a new thread
+/// for every request, each of glibc's malloc arenas would end up holding the memory of the largest request. A
+/// request that arrives while another is in progress gets its own thread instead of waiting, because the
+/// other request can be slow. Removing a node, for example, can take half a minute.
 pub struct ControlServer {
     listening: Option<Listening>,
     in_flight: Arc<InFlight>,
@@ -70,8 +73,8 @@ type Job = Box<dyn FnOnce() + Send>;
 impl ControlServer {
     /// Starts listening at the control socket of `home`.
     ///
-    /// The caller must hold the lock of the home directory. A socket that already exists was therefore left
-    /// behind by a dead daemon.
+    /// The caller must hold the lock on the home directory. A socket that already exists was therefore left
+    /// behind by a dead daemon, and is replaced.
     pub fn start(home: &Home, handler: Arc<dyn Handler>) -> Result<Self, HomeError> {
         let path = home.control();
         check_socket_path(&path)?;
@@ -98,6 +101,7 @@ impl ControlServer {
 
 impl Drop for ControlServer {
     fn drop(&mut self) {
+        // Close the socket first, so that no new request arrives during the wait.
         self.listening = None;
         self.in_flight.wait_until_idle(SHUTDOWN_TIMEOUT);
     }
@@ -147,7 +151,7 @@ impl Acceptor {
         if !is_worker_idle {
             run_on_new_thread(job);
         } else if let Err(SendError(job)) = self.worker.send(job) {
-            // The worker thread has exited.
+            // The worker thread has exited, so the job needs its own thread after all.
             run_on_new_thread(job);
         }
 
@@ -185,11 +189,12 @@ fn serve(mut stream: Stream, socket_path: &Path, handler: &dyn Handler) -> io::R
     stream.set_write_timeout(Some(TRANSFER_TIMEOUT))?;
 
     let mut frames = Frames::new();
-    let Some(message) = frames.next(&mut stream, MAX_REQUEST)? else { return Ok(()) };
+    let Some(message) = frames.next(&mut stream, MAX_REQUEST_LEN)? else { return Ok(()) };
 
-    // Only the socket's file mode keeps other users out, so the mode is verified for each request. The daemon
-    // can't check the peer's credentials instead, because only Unix sockets provide them.
-    let permissions = check_private(socket_path, 0o077, PRIVATE);
+    // Only the socket's file mode keeps other users out, so reject every request while that mode is too open.
+    // The daemon can't check the peer's credentials instead, because only Unix sockets provide them, and
+    // Windows and macOS use a loopback port. Other errors of the check don't block the request.
+    let permissions = check_private(socket_path, GROUP_AND_OTHER_BITS, PRIVATE);
     let result = if let Err(exposed @ HomeError::Exposed { .. }) = permissions {
         Err(RequestError::Failed(exposed.to_string()))
     } else if peek_version(message) == Some(VERSION) {

@@ -36,12 +36,14 @@ pub struct UnavailableCluster {
     pub problem: String,
 }
 
-/// The daemon's record of which cluster has which slot in `client.toml`. A lost file can be rebuilt from it.
+/// The daemon's record of which cluster is in which slot of `client.toml`. If that file is lost, it can be
+/// rebuilt from this record.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Slots {
     /// The name of the cluster in each slot on this machine, as `client.toml` last listed them.
     pub order: Vec<String>,
-    /// The clusters that are hidden, and the slots of the clusters that several machines can serve.
+    /// The slots that are recorded explicitly: those of hidden clusters, and of clusters that several
+    /// machines can serve.
     pub clusters: BTreeMap<String, Slot>,
     /// Whether `client.toml` was lost while it had several clusters, and no record of their slots exists.
     pub is_unknown: bool,
@@ -69,11 +71,12 @@ pub struct ClusterStatus {
     pub serial: String,
     /// The set of rules that the cluster enforces.
     pub profile: Profile,
-    /// The HSM type, mode and quirks that the cluster emulates with the `cloudhsm` profile.
+    /// The HSM type, mode and optional behaviors (quirks) of AWS CloudHSM that the cluster emulates with the
+    /// `cloudhsm` profile.
     pub cloudhsm_options: CloudHsmOptions,
     /// Whether the token is initialized, which means that it has an officer.
     pub initialized: bool,
-    /// The revision of the last committed change.
+    /// The sequence number of the last committed change.
     pub revision: u64,
     /// The number of token objects.
     pub objects: u64,
@@ -92,17 +95,17 @@ pub struct NodeStatus {
     pub socket: PathBuf,
     /// Whether the node is running, stopped or disconnected.
     pub state: NodeState,
-    /// The node's injected faults. Each string is a predicate with the node as its subject, such as "is
+    /// The node's injected faults. Each string completes a sentence that starts with the node, such as "is
     /// stopped" or "delays answers by 50 ms".
     pub faults: Vec<String>,
-    /// The revision of the last change that the node has applied, or 0 while the node is stopped.
+    /// The sequence number of the last change that the node has applied, or 0 while the node is stopped.
     pub revision: u64,
     /// The number of open connections.
     pub connections: u64,
     /// The number of requests since the node started.
     pub requests: u64,
-    /// The number of users and policies of which the node has an older version than the cluster. With the
-    /// `cloudhsm` profile, such records don't catch up automatically.
+    /// The number of user and policy records that are outdated on this node. With the `cloudhsm` profile, a
+    /// node that missed such a change while it was disconnected doesn't catch up automatically.
     pub stale_records: u64,
     /// The node's TCP address, if it has one.
     pub address: Option<SocketAddrV4>,
@@ -132,15 +135,15 @@ impl fmt::Display for NodeState {
     }
 }
 
-/// Returns a warning and a hint if several clusters share a token label. `clusters` has the names of all
+/// Returns `(warning, hint)` if several clusters share a token label. `clusters` must list the names of all
 /// clusters whose label is `label`.
 pub fn ambiguous_label(label: &str, clusters: &[&str]) -> Option<(String, &'static str)> {
     if clusters.len() < 2 || label.is_empty() {
         return None;
     }
 
-    // Messages use backticks to mark commands to run. A client can choose the label, so the label must not be
-    // able to pose as such a command.
+    // Messages use backticks to mark commands to run. A client can choose the label, so replace its backticks
+    // to keep it from posing as such a command.
     let label = label.replace('`', "'");
     let problem = format!("The tokens of clusters {} have the same label {label:?}", clusters.join(" and "));
     Some((problem, "Applications can't select one by its label, so use the slot or the serial number"))

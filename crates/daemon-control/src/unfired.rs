@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault_plan::{FaultPlanStatus, FaultStatus};
 
-/// The maximum number of listed faults, and of listed problems. The lists must be bounded, because remote
-/// clients can load any number of plans.
+/// The maximum length of [`UnfiredFaults::listed`], and also of [`UnfiredFaults::problems`]. The lists must
+/// be bounded, because remote clients can load any number of plans.
 const MAX_LISTED: usize = 1000;
 /// The maximum length of a plan's source name and of a fault's text, in characters.
 const MAX_TEXT_CHARS: usize = 300;
@@ -18,7 +18,7 @@ pub struct UnfiredFaults {
     pub listed: Vec<UnfiredFault>,
     /// The number of unfired faults that didn't fit into `listed`.
     pub omitted: u64,
-    /// The known reasons why faults didn't fire, such as another fault that hid them.
+    /// The known reasons why faults didn't fire, such as an earlier fault that hit their calls first.
     pub problems: Vec<String>,
 }
 
@@ -34,7 +34,7 @@ pub struct UnfiredFault {
 }
 
 impl UnfiredFaults {
-    /// Adds the unfired faults of a plan, and the plan's problems if it has such faults.
+    /// Adds the unfired faults of a plan, together with the known reasons why they didn't fire.
     pub fn add(&mut self, cluster: &str, plan: FaultPlanStatus) {
         self.add_problems(&plan);
 
@@ -50,8 +50,8 @@ impl UnfiredFaults {
         }
     }
 
-    /// Adds the problems of a plan, unless all its faults have fired. Problems that are already listed are
-    /// skipped.
+    /// Adds the known reasons why a plan's faults didn't fire, and skips those that are already listed. Does
+    /// nothing if all faults of the plan have fired.
     pub fn add_problems(&mut self, plan: &FaultPlanStatus) {
         if plan.faults.iter().all(|fault| fault.happened > 0) {
             return;
@@ -59,6 +59,7 @@ impl UnfiredFaults {
 
         for problem in &plan.problems {
             let problem = match plan.source.as_deref() {
+                // A plan from standard input has no name to mention.
                 None | Some("-") => problem.clone(),
                 Some(source) => format!("in {}, {problem}", truncate(source)),
             };

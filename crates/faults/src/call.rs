@@ -20,7 +20,7 @@ pub struct InterceptedCall<'a> {
     pub key_names: &'a [String],
     /// The node that receives the call.
     pub node: NodeId,
-    /// The instance ID of the calling process.
+    /// The random ID by which the calling process identifies itself to the daemon.
     pub process: [u8; 16],
     /// The number by which the calling process identifies the session, or 0 for a call without a session.
     pub session: u64,
@@ -30,6 +30,8 @@ pub struct InterceptedCall<'a> {
 
 impl<'a> InterceptedCall<'a> {
     /// Describes a call of an AWS API. `key` is the key, alias, CA or cluster that the request names.
+    ///
+    /// Such a call has no node, process or session, so those fields get placeholder values.
     pub const fn for_aws(function: &'a str, key: Option<&'a str>, key_names: &'a [String]) -> Self {
         Self {
             function,
@@ -44,7 +46,7 @@ impl<'a> InterceptedCall<'a> {
         }
     }
 
-    /// Returns whether the call uses the key that a plan's `key` condition names.
+    /// Returns whether the call uses the key that is named by `condition`, the value of a fault's `key`.
     pub(crate) fn uses_key(&self, condition: &str) -> bool {
         self.key == Some(condition)
             || self.key_names.iter().any(|name| name == condition || is_same_id(name, condition))

@@ -19,6 +19,10 @@ const RSA_PUBLIC_SPEEDUP: f64 = 30.0;
 const EXPONENTIATIONS_PER_RSA_KEY: f64 = 100.0;
 /// The number of secret-key operations per second.
 const SYMMETRIC_OPERATIONS_PER_SECOND: f64 = 10_000.0;
+/// The smallest curve size for which costs are scaled, relative to P-256. Smaller curves cost the same.
+const MIN_RELATIVE_CURVE_SIZE: f64 = 0.5;
+/// The smallest modulus size for which costs are scaled, relative to RSA-2048. Smaller keys cost the same.
+const MIN_RELATIVE_RSA_SIZE: f64 = 0.25;
 
 /// The throughput of one HSM of a given type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +45,7 @@ impl Capacity {
         MAX_QUEUE_WAIT
     }
 
-    /// Returns how long the HSM needs for one operation with a key of the type `key_type` and `bits` bits.
+    /// Returns how long the HSM needs for one operation with a key of the given type and size.
     pub fn cost(self, load: Load, key_type: KeyType, bits: u64) -> Duration {
         let per_second = match key_type {
             KeyType::Rsa => rsa_rate(load, bits as f64),
@@ -53,13 +57,14 @@ impl Capacity {
 
     /// Returns the number of elliptic-curve operations per second.
     fn curve_rate(self, load: Load, bits: f64) -> f64 {
-        let p256_rate = match self.0 {
+        let p256_signatures_per_second = match self.0 {
             HsmType::Hsm1 => 250.0,
             HsmType::Hsm2m => 1500.0,
         };
 
-        let relative_size = (bits / 256.0).max(0.5);
-        let signing_rate = p256_rate / relative_size.powi(2);
+        // The model assumes that the cost grows with the square of the curve's size.
+        let relative_size = (bits / 256.0).max(MIN_RELATIVE_CURVE_SIZE);
+        let signing_rate = p256_signatures_per_second / relative_size.powi(2);
         match load {
             Load::Private | Load::Generate => signing_rate,
             // A verification needs two point multiplications, whereas a signature needs one.
@@ -71,8 +76,9 @@ impl Capacity {
 /// Returns the number of RSA operations per second.
 fn rsa_rate(load: Load, bits: f64) -> f64 {
     // The cost of an exponentiation grows with the cube of the modulus length. With the short public
-    // exponent, the cost grows only with the square.
-    let relative_size = (bits / 2048.0).max(0.25);
+    // exponent, the cost grows only with the square. Key generation grows with the fourth power, because the
+    // number of candidates to test for primality also grows with the length.
+    let relative_size = (bits / 2048.0).max(MIN_RELATIVE_RSA_SIZE);
     match load {
         Load::Private => RSA_2048_SIGNATURES_PER_SECOND / relative_size.powi(3),
         Load::Public => {

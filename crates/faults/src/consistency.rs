@@ -1,4 +1,5 @@
-//! Checks that the members of a fault make sense together, after each member has been parsed on its own.
+//! Checks that the members (TOML keys) of a fault make sense together, after each member has been parsed on
+//! its own.
 
 use strongroom_model::{AwsService, UnusualAnswer};
 use toml::de::DeTable;
@@ -69,7 +70,8 @@ fn check_functions(fault: &Fault) -> Result<(), Conflict> {
     }
 }
 
-/// Checks that at least one of the named functions has the session, mechanism or key that a member refers to.
+/// Checks that the fault's functions have the properties that its members refer to. For example, `mechanism`
+/// needs at least one function that uses a mechanism.
 fn check_call_properties(fault: &Fault) -> Result<(), Conflict> {
     let when = &fault.when;
     let Some(function) = when.functions.first() else { return Ok(()) };
@@ -94,7 +96,8 @@ fn check_call_properties(fault: &Fault) -> Result<(), Conflict> {
     Ok(())
 }
 
-/// Checks the members that only an event can have, and those that an event can't have.
+/// Checks the members that only an event can have, and those that an event can't have. An event is a fault
+/// that changes the state of the cluster, such as by stopping a node.
 fn check_event(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
     let is_event = fault.event().is_some();
     if !is_event && table.contains_key(DURATION) {
@@ -114,6 +117,8 @@ fn check_event(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
     Ok(())
 }
 
+/// Checks that a fault with `burst`, which hits several consecutive calls, has an effect that is possible for
+/// any call, and doesn't also have `onwards`.
 fn check_burst(fault: &Fault) -> Result<(), Conflict> {
     if fault.burst.is_some() && (fault.onwards || !can_hit_any_call(fault)) {
         return conflict(BURST, "`burst` needs `return`, `delay`, `hang` or `drop`, without `onwards`");
@@ -121,7 +126,7 @@ fn check_burst(fault: &Fault) -> Result<(), Conflict> {
     Ok(())
 }
 
-/// Checks that the calls which a fault matches can give the fault's unusual answer.
+/// Checks that the fault's functions and mechanisms can produce its `answer`, a correct but rare result.
 fn check_answer(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
     let Some(Action::Answer(answer)) = fault.action else { return Ok(()) };
     let name = answer.name();
@@ -135,8 +140,8 @@ fn check_answer(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
         return conflict("mechanism", format!("\"{name}\" is for ECDSA, not for {mechanism}"));
     }
 
-    // A program first queries the number of slots and then their list. The two results must agree, so the
-    // fault can't select individual calls.
+    // A program first queries the number of slots and then their list. The two results must agree, so a fault
+    // that adds slots has to hit every such call, and can't select calls by counting.
     let counting_members = ["nth", "every", "probability", "times"];
     if answer == UnusualAnswer::OtherSlot
         && let Some(member) = counting_members.into_iter().find(|member| table.contains_key(*member))
@@ -165,8 +170,8 @@ fn check_aws_members(fault: &Fault) -> Result<(), Conflict> {
         return conflict("return", format!("only AWS calls can fail with {}: {hint}", exception.name));
     }
 
-    let throws = matches!(fault.action, Some(Action::Throw(_) | Action::Rate(_) | Action::Forget(_)));
-    if fault.exception_message.is_some() && (hits_pkcs11 || !throws) {
+    let can_throw = matches!(fault.action, Some(Action::Throw(_) | Action::Rate(_) | Action::Forget(_)));
+    if fault.exception_message.is_some() && (hits_pkcs11 || !can_throw) {
         let message =
             "only AWS exceptions have a message: name AWS calls in `function`, and an exception in `return`";
         return conflict(MESSAGE, message);
@@ -174,7 +179,7 @@ fn check_aws_members(fault: &Fault) -> Result<(), Conflict> {
     Ok(())
 }
 
-/// Checks that a fault that names an AWS call has no condition or action that exists only in PKCS#11.
+/// Checks that a fault for AWS calls has no condition or action that exists only in PKCS#11.
 fn check_pkcs11_members(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
     let Some(function) = fault.when.aws_function() else { return Ok(()) };
 
@@ -235,7 +240,8 @@ fn check_onwards(fault: &Fault) -> Result<(), Conflict> {
     Ok(())
 }
 
-/// Returns whether the fault's effect is possible for a call of any function, as an outage requires.
+/// Returns whether the fault's effect is possible for a call of any function. `onwards` and `burst` require
+/// that, because they also hit the calls that follow the matching call.
 fn can_hit_any_call(fault: &Fault) -> bool {
     matches!(
         fault.action,

@@ -29,13 +29,17 @@ pub(crate) struct Counter {
     /// The number of calls of each function. Only known functions become keys, so a client can't grow the
     /// map.
     calls: HashMap<&'static str, u64>,
-    /// The numbered processes, keyed by their instance IDs.
+    /// The numbered processes, keyed by the IDs with which they identify themselves to the daemon.
     processes: HashMap<[u8; 16], Process>,
-    /// The number of each session, keyed by the number of its process and that process's session handle.
+    /// The ordinal number of each session, keyed by its process's ordinal number and its session handle.
     sessions: HashMap<(u64, u64), u64>,
     /// How many processes have a number, including the clients of other daemons that share the plan.
     process_count: usize,
 }
+
+/// The number of processes, and the number of calls of each function. This is a tuple because daemons
+/// exchange it as a JSON array.
+pub(crate) type Totals = (usize, BTreeMap<String, u64>);
 
 #[derive(Debug)]
 struct Process {
@@ -51,8 +55,8 @@ impl Counter {
         CallNumbers { nth: None, process, session }
     }
 
-    /// Returns the numbers of a call's process and session, and first assigns those that are missing.
-    pub(crate) fn number(&mut self, call: &InterceptedCall<'_>) -> CallNumbers {
+    /// Assigns numbers to a call's process and session if they have none yet, and returns their numbers.
+    pub(crate) fn assign_numbers(&mut self, call: &InterceptedCall<'_>) -> CallNumbers {
         // AWS calls have neither a process nor a session.
         if call.service().is_some() {
             return CallNumbers::default();
@@ -65,7 +69,8 @@ impl Counter {
             });
         }
 
-        if call.session != 0
+        let has_session = call.session != 0;
+        if has_session
             && self.sessions.len() < MAX_NUMBERED
             && let Some(process) = self.processes.get_mut(&call.process)
         {
@@ -92,14 +97,13 @@ impl Counter {
         1..=self.process_count as u64
     }
 
-    /// Returns the number of processes, and the number of calls of each function.
-    pub(crate) fn totals(&self) -> (usize, BTreeMap<String, u64>) {
+    pub(crate) fn totals(&self) -> Totals {
         let calls = self.calls.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect();
         (self.process_count, calls)
     }
 
     /// Continues counting from the [`Self::totals`] of another counter.
-    pub(crate) fn resume(&mut self, (process_count, calls): &(usize, BTreeMap<String, u64>)) {
+    pub(crate) fn resume(&mut self, (process_count, calls): &Totals) {
         self.process_count = self.process_count.max(*process_count).min(MAX_NUMBERED);
 
         for function in names::fallible_functions() {
@@ -131,12 +135,12 @@ mod tests {
             idle: None,
         };
         for process in 0..MAX_NUMBERED as u128 {
-            counter.number(&call(process));
+            counter.assign_numbers(&call(process));
         }
-        assert_eq!(counter.number(&call(u128::MAX)), CallNumbers::default());
-        let late = counter.number(&InterceptedCall { session: 8, ..call(1) });
+        assert_eq!(counter.assign_numbers(&call(u128::MAX)), CallNumbers::default());
+        let late = counter.assign_numbers(&InterceptedCall { session: 8, ..call(1) });
         assert_eq!((late.process, late.session), (Some(2), None));
-        assert_eq!(counter.number(&call(1)).session, Some(1));
+        assert_eq!(counter.assign_numbers(&call(1)).session, Some(1));
         assert_eq!((counter.count("C_Other"), counter.calls.len()), (None, 0));
     }
 }

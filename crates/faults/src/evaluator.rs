@@ -1,6 +1,10 @@
 //! Evaluates a plan: counts the calls that match each fault, and decides which fault fires on each call.
+//!
+//! A call *matches* a fault if it meets all conditions other than `nth`, `every`, `probability` and `times`.
+//! Those four then *select* among the matching calls. Of the faults that select a call, only the first
+//! *fires*, and it *preempts* the others.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -11,28 +15,29 @@ use serde::{Deserialize, Serialize};
 use strongroom_model::{NodeId, UnusualAnswer};
 
 use crate::call::InterceptedCall;
-use crate::counting::{CallNumbers, Counter};
+use crate::counting::{CallNumbers, Counter, Totals};
 use crate::hiding::HiddenFault;
 use crate::names::is_module_function;
 use crate::outcome::{DueEvent, Outcome, Verdict};
 use crate::plan::{Action, Conditions, Fault, Forgotten, MAX_DELAY, Plan};
 use crate::queue::{Queue, QueueDecision};
 
-/// The window over which a `rate` fault averages. A client can catch up on unused calls for this long.
+/// The window over which a `rate` fault averages. After an idle period, a client can send the unused calls
+/// of one such window in a burst.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
 /// How long the evaluator waits before it retries a timed event that was impossible.
 const EVENT_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum number of random numbers that a fault discards to catch up with another daemon's evaluator.
 const MAX_SKIPPED_DRAWS: u64 = 10_000_000;
 
-/// The evaluator of one plan, which keeps the counts of calls.
+/// The evaluator of one plan, which counts calls and decides what happens to each of them.
 ///
 /// Every parameter named `now` is the time that has passed since the plan was loaded.
 #[derive(Debug)]
 pub struct Evaluator {
     plan: Plan,
-    /// The faults that earlier faults hide. The analysis runs on first use, because only [`Self::problems`]
-    /// needs the result.
+    /// The faults that can't fire because earlier faults hit their calls first. The analysis runs on first
+    /// use, because only [`Self::problems`] needs the result.
     hidden: OnceLock<Vec<HiddenFault>>,
     state: Mutex<State>,
 }
@@ -46,17 +51,16 @@ pub struct FaultStatus {
     pub text: String,
     /// How many calls have matched the fault's conditions.
     pub matched: u64,
-    /// How often the fault has fired.
+    /// How many times the fault has fired.
     pub happened: u64,
 }
 
 /// A snapshot of an evaluator's counts, from which another evaluator of the same plan can continue.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Progress {
-    /// For each fault, how many calls it has matched and how often it has fired.
+    /// For each fault, how many calls it has matched and how many times it has fired.
     faults: Vec<(u64, u64)>,
-    /// The number of processes, and the number of calls of each function.
-    totals: (usize, BTreeMap<String, u64>),
+    totals: Totals,
     /// The current outage of PKCS#11 calls: the index of its fault, and the number of calls that remain.
     ongoing: Option<(usize, u64)>,
 }
@@ -69,13 +73,15 @@ struct State {
     /// The current outage of each API. APIs fail independently, so the key is the prefix of an AWS API, or
     /// `None` for PKCS#11.
     outages: HashMap<Option<&'static str>, Outage>,
-    /// The processes that a simulated restart of the HSM still affects, each with the index of the fault.
+    /// The processes that are still affected by a simulated restart of the HSM. The key is the process's
+    /// ordinal number, and the value is the index of the fault that caused the restart.
     restarted_processes: HashMap<u64, usize>,
 }
 
 /// A fault with `onwards` or `burst` that has fired, and therefore also hits the following calls.
 #[derive(Clone, Copy, Debug)]
 struct Outage {
+    /// The fault's index in the plan.
     fault: usize,
     remaining_calls: u64,
 }
@@ -87,9 +93,9 @@ struct FaultState {
     fired: u64,
     /// For a `rate` fault, the rate limiter of each node.
     rate_limiters: HashMap<NodeId, Queue>,
-    /// The last attempt at which the fault's event was impossible.
+    /// The daemon's last failed attempt to start the fault's event.
     failed_event: Option<FailedEvent>,
-    /// The index of the last fault that fired on a call that this fault would otherwise have hit.
+    /// The index of the fault that most recently preempted this fault.
     preempted_by: Option<usize>,
 }
 
@@ -145,8 +151,8 @@ impl Evaluator {
     pub fn resume(&self, progress: &Progress) {
         let mut state = self.state.lock();
         for (fault, &(matched, fired)) in state.faults.iter_mut().zip(&progress.faults) {
-            // A fault draws a random number for each call that it matches, so its generator must catch up
-            // too.
+            // A fault draws one random number for each matching call. Discard the numbers of the calls that
+            // other daemons have seen, so that the next call gets the same number as with a single daemon.
             for _ in 0..matched.saturating_sub(fault.matched).min(MAX_SKIPPED_DRAWS) {
                 fault.rng.random::<f64>();
             }
@@ -167,10 +173,10 @@ impl Evaluator {
     pub fn decide(&self, call: &InterceptedCall<'_>, now: Duration) -> Outcome {
         let mut state = self.state.lock();
         let outage = state.advance_outage(call);
-        let mut numbered = NumberedCall { call, numbers: state.counter.number(call), now };
+        let mut numbered = NumberedCall { call, numbers: state.counter.assign_numbers(call), now };
 
         // A client retries a call that was rejected as busy. Rate limits are applied before the call is
-        // counted, so that the call counts only once however often it's retried.
+        // counted, so that the call counts only once, no matter how many times it's retried.
         if outage.is_none()
             && let Some(outcome) = state.apply_rate_limits(&self.plan, numbered)
         {
@@ -184,8 +190,9 @@ impl Evaluator {
 
     /// Decides what happens to an AWS SDK's retry of a call. A retry isn't counted as a new call.
     ///
-    /// The retry meets the same fault as the previous attempt. If that fault has ended, the retry meets the
-    /// first fault that would hit every such call at this time.
+    /// The fault that hit the previous attempt also hits the retry. If that fault no longer applies, the
+    /// retry is hit by the first fault that matches it and doesn't depend on counts or chance. The first
+    /// retry is `attempt` 2.
     pub fn decide_retry(
         &self,
         call: &InterceptedCall<'_>,
@@ -194,27 +201,28 @@ impl Evaluator {
         now: Duration,
     ) -> Outcome {
         let faults = &self.plan.faults;
-        if previous.fault.is_some_and(|index| faults[index].reaches_retry(attempt, now)) {
+        if previous.fault.is_some_and(|index| faults[index].applies_to_retry(attempt, now)) {
             return previous.clone();
         }
 
         let next_fault = faults.iter().position(|fault| {
             !fault.depends_on_count()
-                && fault.reaches_retry(attempt, now)
+                && fault.applies_to_retry(attempt, now)
                 && fault.matches(call, previous.numbers, now)
         });
         let Some(index) = next_fault else { return Outcome::without_fault(previous.numbers) };
 
-        let state = &mut self.state.lock().faults[index];
-        state.fired += 1;
-        state.matched = state.matched.max(state.fired);
-        state.outcome(index, &faults[index], call, previous.numbers)
+        let fault_state = &mut self.state.lock().faults[index];
+        fault_state.fired += 1;
+        // The retry isn't a new match, but the status must not show more firings than matches.
+        fault_state.matched = fault_state.matched.max(fault_state.fired);
+        fault_state.outcome(index, &faults[index], call, previous.numbers)
     }
 
     /// Decides what happens to a call that isn't counted, such as a query for an output length.
     ///
-    /// The only fault that hits such a call is `answer = "other-slot"`, because the number of slots has to
-    /// agree with the list of slots.
+    /// The only fault that hits such a call is `answer = "other-slot"`, which adds slots to the slot list.
+    /// The query for the list's length has to agree with the list itself.
     pub fn decide_uncounted(&self, call: &InterceptedCall<'_>, now: Duration) -> Outcome {
         let mut state = self.state.lock();
         let numbers = state.counter.look_up(call);
@@ -225,23 +233,23 @@ impl Evaluator {
         });
         let Some(index) = slot_fault else { return Outcome::without_fault(numbers) };
 
-        let state = &mut state.faults[index];
-        state.matched += 1;
-        state.fired += 1;
-        state.outcome(index, &self.plan.faults[index], call, numbers)
+        let fault_state = &mut state.faults[index];
+        fault_state.matched += 1;
+        fault_state.fired += 1;
+        fault_state.outcome(index, &self.plan.faults[index], call, numbers)
     }
 
-    /// Returns the timed events whose start time has come, and marks them as fired, so that each event is
-    /// returned only once.
+    /// Returns the timed events (those that wait for a time and not for a call) whose start time has come.
+    /// Marks them as fired, so that each event is returned only once.
     pub fn take_due_events(&self, now: Duration) -> Vec<DueEvent> {
         let mut state = self.state.lock();
         let mut events = Vec::new();
 
-        for (index, (fault, state)) in self.plan.faults.iter().zip(&mut state.faults).enumerate() {
+        for (index, (fault, fault_state)) in self.plan.faults.iter().zip(&mut state.faults).enumerate() {
             if let Some((event, lasts)) = fault.event()
-                && state.scheduled_time(fault).is_some_and(|time| time <= now)
+                && fault_state.scheduled_time(fault).is_some_and(|time| time <= now)
             {
-                state.fired = 1;
+                fault_state.fired = 1;
                 events.push(DueEvent { event: event.clone(), lasts, fault: index });
             }
         }
@@ -262,15 +270,17 @@ impl Evaluator {
     /// Records that the daemon couldn't start an event, so that its fault doesn't count as fired. A timed
     /// event is scheduled again one second later.
     ///
-    /// Returns false if the previous attempt failed for the same reason, so that the daemon logs it only
-    /// once.
+    /// Returns whether `reason` differs from that of the previous attempt, so that the daemon can log each
+    /// reason only once.
     pub fn record_impossible(&self, event: &DueEvent, reason: String, now: Duration) -> bool {
         let mut state = self.state.lock();
-        let state = state.faults.get_mut(event.fault).expect("the event belongs to this evaluator's plan");
-        state.fired = state.fired.saturating_sub(1);
+        let fault_state =
+            state.faults.get_mut(event.fault).expect("the event belongs to this evaluator's plan");
+        fault_state.fired = fault_state.fired.saturating_sub(1);
 
-        let is_new_reason = state.failed_event.as_ref().is_none_or(|previous| previous.reason != reason);
-        state.failed_event = Some(FailedEvent { reason, retry_at: now + EVENT_RETRY_DELAY });
+        let is_new_reason =
+            fault_state.failed_event.as_ref().is_none_or(|previous| previous.reason != reason);
+        fault_state.failed_event = Some(FailedEvent { reason, retry_at: now + EVENT_RETRY_DELAY });
         is_new_reason
     }
 
@@ -282,15 +292,16 @@ impl Evaluator {
 
         let mut preempted = Vec::new();
         let state = self.state.lock();
-        for (index, state) in state.faults.iter().enumerate().filter(|(_, state)| state.fired == 0) {
-            if let Some(FailedEvent { reason, .. }) = &state.failed_event {
+        for (index, unfired) in state.faults.iter().enumerate().filter(|(_, fault)| fault.fired == 0) {
+            if let Some(FailedEvent { reason, .. }) = &unfired.failed_event {
                 let line = self.plan.faults[index].line;
                 problems.push(format!("the fault in line {line} hasn't fired: {reason}"));
-            } else if let Some(winner) = state.preempted_by {
+            } else if let Some(winner) = unfired.preempted_by {
                 preempted.push((index, winner));
             }
         }
-        // Describing a preempted fault is slow, and every call needs the lock.
+        // Release the lock before describing the preempted faults. That is slow, and every call needs the
+        // lock.
         drop(state);
 
         for (index, winner) in preempted {
@@ -302,7 +313,7 @@ impl Evaluator {
         problems
     }
 
-    /// Returns the lines of the faults that can fire only on a PKCS#11 call.
+    /// Returns the line numbers of the faults that can fire only on a PKCS#11 call.
     pub fn lines_that_need_calls(&self) -> impl Iterator<Item = usize> {
         self.plan
             .faults
@@ -342,7 +353,7 @@ impl State {
         for (index, (fault, state)) in plan.faults.iter().zip(&mut self.faults).enumerate() {
             if let Some(Action::Rate(rate)) = fault.action
                 && fault.when.are_met_by(call, numbers, now)
-                && state.exceeds_rate(rate, call.node, now)
+                && state.count_against_rate(rate, call.node, now)
             {
                 return Some(state.outcome(index, fault, call, numbers));
             }
@@ -350,8 +361,8 @@ impl State {
         None
     }
 
-    /// Counts a call in each matching fault other than rate limits, and fires the first fault that hits the
-    /// call. If `outage` has the index of a fault, only that fault fires.
+    /// Counts a call in each matching fault other than rate limits, and fires the first fault that selects
+    /// the call. If `outage` is the index of a fault, only that fault fires.
     fn apply_faults(&mut self, plan: &Plan, numbered: NumberedCall<'_>, outage: Option<usize>) -> Outcome {
         let NumberedCall { call, numbers, now } = numbered;
         let mut outcome = Outcome::without_fault(numbers);
@@ -397,7 +408,8 @@ impl State {
     }
 
     /// Replaces the outcome of a call if the calling process has yet to notice a simulated restart of the
-    /// HSM. A process notices the restart at its next call that has a slot or a session.
+    /// HSM. A process notices the restart at its next call that takes a slot or a session, unless another
+    /// fault's action hits that call.
     fn apply_restart(&mut self, plan: &Plan, numbered: NumberedCall<'_>, mut outcome: Outcome) -> Outcome {
         let NumberedCall { call, numbers, .. } = numbered;
         let Some(process) = numbers.process else { return outcome };
@@ -406,14 +418,15 @@ impl State {
             return outcome;
         }
 
-        // The restart also replaces a fault that only delays the call. Otherwise, a delay on every call would
-        // hide the restart from the process forever.
+        // The restart also applies to a call that another fault only delays. Otherwise, a delay on every call
+        // would hide the restart from the process forever.
         if outcome.verdict == Verdict::Proceed {
             let restart = self.faults[index].outcome(index, &plan.faults[index], call, numbers);
             outcome = Outcome { delay: outcome.delay.max(restart.delay), ..restart };
         }
 
-        // A process loses its sessions only once, whereas `forget = "clients"` fails all its further calls.
+        // A process loses its sessions only once, so its entry is removed. With `forget = "clients"`, the
+        // entry is kept, because all further calls of the process must fail.
         if outcome.verdict == Verdict::Forget(Forgotten::Sessions) {
             self.restarted_processes.remove(&process);
         }
@@ -438,13 +451,15 @@ impl FaultState {
 
     /// Counts a call against a limit of `rate` calls per second on `node`. Returns whether the call exceeds
     /// the limit.
-    fn exceeds_rate(&mut self, rate: f64, node: NodeId, now: Duration) -> bool {
+    fn count_against_rate(&mut self, rate: f64, node: NodeId, now: Duration) -> bool {
         self.matched += 1;
 
+        // The limiter is a queue in which each call takes `1 / rate` seconds, and no call may wait.
         let cost = Duration::from_secs_f64((1.0 / rate).min(MAX_DELAY.as_secs_f64()));
+        let max_wait = Duration::ZERO;
         let burst = RATE_WINDOW.saturating_sub(cost);
         let limiter = self.rate_limiters.entry(node).or_default();
-        let is_exceeded = limiter.try_enqueue(now, cost, Duration::ZERO, burst) == QueueDecision::Rejected;
+        let is_exceeded = limiter.try_enqueue(now, cost, max_wait, burst) == QueueDecision::Rejected;
 
         self.fired += u64::from(is_exceeded);
         is_exceeded

@@ -9,7 +9,7 @@ pub struct AwsException {
     pub status: u16,
 }
 
-/// The details of an AWS call that a fault fails, from which the exception's message is built.
+/// The details of an AWS call that fails because of a fault. The exception's message is built from them.
 #[derive(Clone, Copy, Debug)]
 pub struct FailedCall<'a> {
     /// The name of the exception with which the call fails.

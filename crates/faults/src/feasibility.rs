@@ -37,12 +37,13 @@ impl Plan {
         Ok(())
     }
 
-    /// Checks that no fault affects anything outside its cluster. The plan of a remote client must pass this
-    /// check.
+    /// Checks that no fault affects anything outside its cluster. A plan from a remote client must pass this
+    /// check, because such a client is authorized for one cluster only.
     ///
     /// # Errors
     ///
-    /// Returns the first fault that affects one of the `neighbors`, with its position in the plan.
+    /// Returns the first fault that affects one of the `neighbors` (the daemon's other clusters and its AWS
+    /// APIs), with its position in the plan.
     pub fn check_confined(&self, neighbors: Neighbors) -> Result<(), InvalidPlan> {
         for fault in &self.faults {
             if let Some(SideEffect { member, reason }) = fault.spreads_to(neighbors) {
@@ -68,6 +69,7 @@ impl Fault {
         match event {
             Event::Stop(nodes) => self.check_nodes("stop", nodes, resources),
             Event::Disconnect(nodes) => self.check_nodes("disconnect", nodes, resources),
+            // An event that starts later is accepted, because a backup may exist by then.
             Event::DamageBackup if !resources.has_backup && self.starts_immediately() => {
                 let message = format!(
                     "cluster {cluster} has no backup: run `strongroom backup create` before you load the \
@@ -125,7 +127,7 @@ impl Fault {
         Err(self.error(member, message))
     }
 
-    /// Returns an error that points to the value of one of the fault's members.
+    /// Returns an error that points to the value of one of the fault's members (TOML keys).
     fn error(&self, member: &str, message: String) -> InvalidPlan {
         let place = self.places.iter().find(|(name, _)| name == member).map(|(_, place)| *place);
         InvalidPlan { place: place.unwrap_or_default(), message }

@@ -1,12 +1,16 @@
-//! Suggests the right member when a plan has an unknown one, based on similar spellings and common synonyms.
+//! Suggests the right member (TOML key) when a plan has an unknown one, based on similar spellings and common
+//! synonyms.
 
 use crate::names::{similarity, truncate_for_message};
 
 /// The minimum similarity, from 0 to 1, at which an unknown name counts as a typo of a known name.
 const MIN_SIMILARITY: f64 = 0.7;
+/// The minimum length of a name that is suggested for a single typo. One edit turns a shorter name into too
+/// many unrelated words.
+const MIN_TYPO_CANDIDATE_LEN: usize = 3;
 
-/// Names that users guess for the members of a fault, separated by spaces, and the hint for each group of
-/// names.
+/// Groups of names that users might guess for a fault's member, each with the hint that names the real
+/// member. The names in a group are separated by spaces.
 ///
 /// If an unknown name contains words from several entries, the first entry wins. For example, `error_count`
 /// gets the hint for `count` and not the hint for `error`. The vaguest words therefore come last.
@@ -62,14 +66,14 @@ pub(crate) fn unknown_member_message(name: &str, known: &[&str]) -> String {
     format!("there is no member {name:?}; {hint}")
 }
 
-/// Returns a hint at the member that the user probably meant by `name`.
+/// Returns a hint that names the member that the user probably meant by `name`.
 fn find_hint(name: &str, known: &[&str]) -> Option<String> {
     let candidates = candidates(known);
     let words = split_words(name);
     let joined = words.concat();
 
-    // A real member must win over an equally similar guess. The candidates are reversed because `max_by`
-    // returns the last of several maxima.
+    // A real member must win over an equally similar guess. Real members come first in the list, but `max_by`
+    // returns the last of several maxima, so the list is reversed.
     let scored = candidates.iter().rev().map(|(candidate, hint)| (similarity(&joined, candidate), hint));
     let (best_score, best_hint) = scored.max_by(|(left, _), (right, _)| left.total_cmp(right))?;
     if best_score >= MIN_SIMILARITY {
@@ -82,10 +86,12 @@ fn find_hint(name: &str, known: &[&str]) -> Option<String> {
         return Some(hint.clone());
     }
 
-    // In a short name, a single typo is enough to push the similarity below the threshold.
+    // In a short name, a single typo pushes the similarity below the threshold, so accept one edit as well.
     candidates
         .into_iter()
-        .find(|(candidate, _)| candidate.len() > 2 && strsim::damerau_levenshtein(&joined, candidate) == 1)
+        .find(|(candidate, _)| {
+            candidate.len() >= MIN_TYPO_CANDIDATE_LEN && strsim::damerau_levenshtein(&joined, candidate) == 1
+        })
         .map(|(_, hint)| hint)
 }
 
@@ -95,6 +101,7 @@ fn candidates<'a>(known: &[&'a str]) -> Vec<(&'a str, String)> {
     let mut candidates: Vec<_> =
         known.iter().map(|member| (*member, format!("the nearest is `{member}`"))).collect();
 
+    // The guesses apply only inside a `[[fault]]` table, which is the only table with a member `function`.
     let is_fault_table = known.contains(&"function");
     if is_fault_table {
         candidates.push(("seed", "write `seed` above the first [[fault]]".to_owned()));

@@ -1,7 +1,9 @@
-//! Finds the faults in a plan that can never fire, because an earlier fault hits all their calls.
+//! Finds the faults in a plan that are *hidden*: they can never fire, because an earlier fault hits all their
+//! calls.
 //!
 //! Only the first fault that applies to a call fires. A test with a hidden fault therefore passes without
-//! exercising that fault, and the user should get a warning.
+//! exercising that fault, and the user should get a warning. The analysis looks only at the plan. A fault
+//! that merely happened to lose its calls to another fault at run time is called *preempted*.
 
 use std::time::Duration;
 
@@ -59,7 +61,7 @@ impl Plan {
             "{} never fires{functions}, because {} hits those calls first: {}",
             self.fault_name(later),
             self.fault_name(earlier),
-            self.correction(earlier, later, hidden.is_fully_hidden)
+            self.correction_hint(earlier, later, hidden.is_fully_hidden)
         )
     }
 
@@ -74,7 +76,8 @@ impl Plan {
             self.fault_name(winner)
         );
 
-        // An outage takes precedence even over earlier faults, so swapping the two faults wouldn't help.
+        // Swapping isn't suggested if the winner causes an outage, which takes precedence even over earlier
+        // faults, or if the winner would then be hidden itself.
         let is_outage = winner.onwards || winner.burst.is_some();
         if is_outage || !can_swap(winner, fault) {
             return cause;
@@ -83,7 +86,7 @@ impl Plan {
     }
 
     /// Returns a hint on how to change the plan so that `earlier` no longer hides `later`.
-    fn correction(&self, earlier: &Fault, later: &Fault, is_fully_hidden: bool) -> String {
+    fn correction_hint(&self, earlier: &Fault, later: &Fault, is_fully_hidden: bool) -> String {
         let can_move_delay = earlier.action.is_none() && later.can_take_delay();
 
         if can_swap(earlier, later) {
@@ -138,8 +141,9 @@ impl<'a> Candidate<'a> {
             return true;
         }
 
-        // `nth`, `every` and `times` refer to each fault's own count of matching calls, to which a burst adds
-        // further calls. The numbers of two faults are comparable only if both faults count the same calls.
+        // `nth`, `every` and `times` refer to each fault's own count of matching calls. Their values can be
+        // compared only if both faults count the same calls. A burst rules that out, because its fault also
+        // counts the calls in the burst.
         let count_same_calls = self.hits == later.hits
             && earlier.burst.is_none()
             && later.fault.when.are_implied_by(&earlier.when)
@@ -154,8 +158,9 @@ impl<'a> Candidate<'a> {
             return Vec::new();
         }
 
-        // If this fault ends before an AWS SDK stops retrying, the remaining retries meet the later fault.
-        let hits_all_retries = self.fault.reaches_retry(u32::MAX, Duration::ZERO);
+        // If this fault ends before an AWS SDK stops retrying, the later fault hits the remaining retries. In
+        // that case, it isn't hidden for AWS operations.
+        let hits_all_retries = self.fault.applies_to_retry(u32::MAX, Duration::ZERO);
         fallible_functions()
             .enumerate()
             .filter(|(index, _)| self.hits[*index] && later.hits[*index])
@@ -194,6 +199,7 @@ impl Fault {
     fn applies_to_all_calls_of(&self, other: &Self) -> bool {
         match &self.action {
             Some(action) if action.needs_key() => other.needs_key(),
+            // An unusual signature is possible only for some mechanisms, so `other` must be limited to those.
             Some(Action::Answer(answer)) if answer.is_signature() => {
                 if matches!(other.action, Some(Action::Answer(other)) if other.is_signature()) {
                     return true;
@@ -246,6 +252,7 @@ impl Conditions {
     fn selects_all_calls_of(&self, other: &Self) -> bool {
         let Self { nth, times, .. } = self;
         if other.nth.is_empty() {
+            // `other` selects the multiples of its interval, so that interval must be a multiple of this one.
             let includes_interval = other.every.is_some_and(|interval| self.every_selects(interval));
             return nth.is_empty() && times.is_none() && includes_interval;
         }
@@ -263,6 +270,7 @@ impl Conditions {
 fn find_hiding_faults(candidates: &[Candidate<'_>], index: usize) -> Vec<HiddenFault> {
     let later = &candidates[index];
     let function_count = later.hits.iter().filter(|hits| **hits).count();
+    // For each function, whether its calls still reach the later fault.
     let mut is_reachable = later.hits.clone();
     let mut found = Vec::new();
 
@@ -287,7 +295,7 @@ fn find_hiding_faults(candidates: &[Candidate<'_>], index: usize) -> Vec<HiddenF
     found
 }
 
-/// Returns whether `earlier` could still fire if the two faults changed places.
+/// Returns whether the two faults can change places without `later` hiding `earlier` for any function.
 fn can_swap(earlier: &Fault, later: &Fault) -> bool {
     Candidate::new(later).hidden_functions(&Candidate::new(earlier)).is_empty()
 }

@@ -10,8 +10,8 @@ use crate::counting::CallNumbers;
 use crate::names::is_module_function;
 use crate::plan::{Action, Conditions, DropPoint, Fault, Forgotten, Plan, Resource};
 
-/// A property that only the calls of some functions have. A condition on the property never matches a call of
-/// another function.
+/// A property that the calls of some functions have, and those of other functions don't. A condition on the
+/// property never matches a call that doesn't have it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CallProperty {
     Session,
@@ -65,8 +65,8 @@ impl Action {
 }
 
 impl Plan {
-    /// Returns the functions whose calls the plan has to see, or `None` if it has to see all calls. Local
-    /// modules skip the call notification for other functions.
+    /// Returns the functions whose calls the plan has to evaluate, or `None` if it has to evaluate all calls.
+    /// For any other function, a local PKCS#11 module skips the round trip to the daemon.
     pub fn watched_functions(&self) -> Option<Vec<&'static str>> {
         if self.faults.iter().any(Fault::watches_all_calls) {
             return None;
@@ -79,7 +79,8 @@ impl Fault {
     fn watches_all_calls(&self) -> bool {
         let Conditions { functions, process, session, .. } = &self.when;
 
-        // A process or a session gets its number at its first call, which can be a call of any function.
+        // Processes and sessions are numbered in the order of their first calls, which can be calls of any
+        // function. A condition on those numbers therefore needs all calls.
         let needs_numbers = process.is_some() || session.is_some();
         let affects_later_calls = self.onwards
             || self.burst.is_some()
@@ -103,14 +104,15 @@ impl Fault {
             return answer.suits_mechanism(call.mechanism);
         }
 
+        // A `key` condition is enough, because `are_met_by` then checks that the call uses that key.
         let has_key = call.key.is_some() || self.when.key.is_some();
         (has_key || !action.needs_key()) && action.applies_to_function(call.function)
     }
 
     /// Returns whether the fault still applies to a retry of an AWS call. The first retry is attempt 2.
-    pub(crate) fn reaches_retry(&self, attempt: u32, now: Duration) -> bool {
-        // After a lost reply, the retry must get through. On AWS, such a retry is what creates a duplicate
-        // key.
+    pub(crate) fn applies_to_retry(&self, attempt: u32, now: Duration) -> bool {
+        // By default, a lost reply hits only the first attempt, so that the retry is executed too. That is
+        // how a lost reply creates a duplicate key on AWS. An event also fires only once per call.
         let loses_reply = self.action == Some(Action::Drop(DropPoint::After)) && !self.onwards;
         let default_attempts = if loses_reply || self.event().is_some() { 1 } else { u64::MAX };
         let max_attempts = self.attempts.unwrap_or(default_attempts);
@@ -129,8 +131,8 @@ impl Conditions {
     pub(crate) fn are_met_by(&self, call: &InterceptedCall<'_>, numbers: CallNumbers, now: Duration) -> bool {
         let Self { mechanisms, user, key, node, process, session, idle, from, until, .. } = self;
 
-        // Modules track the time of a session's last call only while a plan is loaded, so idle time from
-        // before the plan doesn't count.
+        // Cap the idle time at the age of the plan. Modules track the time of a session's last call only
+        // while a plan is loaded, so they can't know how long the session was idle before that.
         let idle_time = call.idle.map(|idle_time| idle_time.min(now));
 
         self.includes_function(call.function)
@@ -146,7 +148,7 @@ impl Conditions {
     }
 
     /// Returns whether the `function` condition matches a function. A fault without that condition matches
-    /// the PKCS#11 functions that have a slot or a session.
+    /// the PKCS#11 functions that take a slot or a session.
     pub(crate) fn includes_function(&self, function: &str) -> bool {
         if self.functions.is_empty() {
             return !is_module_function(function) && AwsService::of(function).is_none();
@@ -159,7 +161,7 @@ impl Conditions {
         !self.nth.is_empty() || self.every.is_some() || self.probability.is_some() || self.times.is_some()
     }
 
-    /// Returns whether the `every` condition allows the matching call with the ordinal `number`.
+    /// Returns whether the `every` condition selects the matching call with the ordinal `number`.
     pub(crate) fn every_selects(&self, number: u64) -> bool {
         self.every.is_none_or(|interval| number.is_multiple_of(interval))
     }

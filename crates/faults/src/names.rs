@@ -36,7 +36,7 @@ static INJECTION_ONLY_CODES: &[(&str, ReturnCode)] = return_codes! {
 pub(crate) enum NameError {
     /// No function, mechanism, return code or exception has this name. `kind` says which was expected.
     Unknown { kind: &'static str, name: String, suggestion: Option<&'static str> },
-    /// The PKCS#11 function exists, but the module never consults the daemon about its calls.
+    /// The PKCS#11 function exists, but the module handles its calls without consulting the daemon.
     LocalFunction(&'static str),
     /// The return code is `CKR_OK`, which wouldn't make a call fail.
     SuccessCode,
@@ -78,8 +78,8 @@ pub fn can_fail(function: &str) -> bool {
     Function::named(function).is_some_and(|function| !function.is_local())
 }
 
-/// Returns whether a PKCS#11 function has neither a slot nor a session, like `C_Initialize`. A fault matches
-/// such a function only if the fault names it.
+/// Returns whether a PKCS#11 function takes neither a slot nor a session, like `C_Initialize`. A fault
+/// matches such a function only if the fault names it.
 pub fn is_module_function(function: &str) -> bool {
     Function::named(function).is_some_and(|function| function.scope() == Scope::Module)
 }
@@ -94,7 +94,7 @@ pub(crate) fn pkcs11_functions(filter: fn(Function) -> bool) -> impl Iterator<It
     Function::ALL.iter().copied().filter(move |function| filter(*function)).map(Function::name)
 }
 
-/// Returns the names of the functions that can give an unusual answer.
+/// Returns the names of the functions that can produce `answer`, a correct but rare result.
 pub(crate) fn functions_with_answer(answer: UnusualAnswer) -> Vec<&'static str> {
     fallible_functions().filter(|function| answer.suits_function(function)).collect()
 }
@@ -146,6 +146,7 @@ pub(crate) fn find_return_code(name: &str) -> Result<ReturnCode, NameError> {
     }
 }
 
+/// Returns all return codes that a plan can name: those that Strongroom returns, and the injection-only ones.
 fn named_return_codes() -> impl Iterator<Item = (&'static str, ReturnCode)> {
     let own_codes = ReturnCode::all().iter().filter_map(|code| Some((code.name()?, *code)));
     own_codes.chain(INJECTION_ONLY_CODES.iter().copied())

@@ -11,6 +11,9 @@ use crate::counting::CallNumbers;
 use crate::exceptions::AwsException;
 use crate::plan::{Action, DropPoint, Event, Fault, Forgotten, Resource};
 
+/// The HTTP status of the "not found" exceptions of the AWS APIs, which use 400 and not 404.
+const NOT_FOUND_STATUS: u16 = 400;
+
 /// A plan's decision about one call.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outcome {
@@ -18,12 +21,12 @@ pub struct Outcome {
     pub delay: Duration,
     /// What happens to the call after the delay.
     pub verdict: Verdict,
-    /// The line in the plan of the fault that fired, if one did.
+    /// The line number, in the plan, of the fault that fired, if one did.
     pub line: Option<usize>,
     /// The ordinal numbers by which a plan's conditions identify the call.
     pub numbers: CallNumbers,
-    /// The index in the plan of the fault that fired. Unlike `line`, the index is unique, because several
-    /// faults can share a line.
+    /// The index in [`Plan::faults`](crate::Plan::faults) of the fault that fired. `line` isn't enough to
+    /// identify the fault, because several faults can share a line.
     pub fault: Option<usize>,
 }
 
@@ -44,7 +47,7 @@ pub enum Verdict {
     Busy,
     /// The node loses the login, the sessions or all session keys, and the call then proceeds.
     Forget(Forgotten),
-    /// An event happens to the cluster, and the call then proceeds.
+    /// The daemon starts an event, such as stopping a node, and the call then proceeds.
     Event(DueEvent),
     /// The call succeeds with a result that is correct but rare.
     Answer(UnusualAnswer),
@@ -58,7 +61,7 @@ pub struct DueEvent {
     pub event: Event,
     /// How long the event lasts. `None` means that it lasts until the plan is cleared.
     pub lasts: Option<Duration>,
-    /// The index in the plan of the fault that defines the event.
+    /// The index in [`Plan::faults`](crate::Plan::faults) of the fault that defines the event.
     pub fault: usize,
 }
 
@@ -95,10 +98,14 @@ impl Fault {
 }
 
 impl Forgotten {
+    /// Returns the verdict for a `forget` fault. Most losses are simulated by failing the call with the error
+    /// that the loss would cause. For the others, the daemon really discards the state.
     fn verdict(self, call: &InterceptedCall<'_>) -> Verdict {
         match self {
             Self::Key => match call.service() {
-                Some(service) => Verdict::Throw(AwsException { name: service.not_found, status: 400 }),
+                Some(service) => {
+                    Verdict::Throw(AwsException { name: service.not_found, status: NOT_FOUND_STATUS })
+                }
                 None => injected_failure(call.missing_key_code(), "the node doesn't have the key"),
             },
             Self::User => injected_failure(ReturnCode::PIN_INCORRECT, "the node doesn't have the user"),

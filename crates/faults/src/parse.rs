@@ -1,4 +1,7 @@
 //! Parses a fault plan from TOML. A single error makes the whole plan invalid.
+//!
+//! A plan has an optional `seed` and a list of `[[fault]]` tables. The members (TOML keys) of a fault are its
+//! conditions, one action, and options. `docs/reference/fault-plans.md` describes each member.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -17,9 +20,13 @@ use crate::plan::{
 };
 use crate::source::{InvalidPlan, Source, Value, parse_duration};
 
+/// The seed of a plan that doesn't set one.
+const DEFAULT_SEED: u64 = 0;
+/// The maximum value of `probability`.
+const MAX_PROBABILITY: f64 = 1.0;
 /// The maximum value of `rate`, in calls per second.
 const MAX_RATE: f64 = 1e9;
-/// The maximum offset of a `clock` event. A century is small enough that no sum of times overflows.
+/// The maximum offset of a `clock` event, about a century. The limit keeps sums of times from overflowing.
 const MAX_CLOCK_OFFSET_SECONDS: i64 = 100 * 366 * 86_400;
 
 /// A string from a plan, with its byte range for error messages.
@@ -52,7 +59,8 @@ impl Plan {
         let table = document.get_ref();
         check_top_level(&source, table)?;
 
-        let seed = table.get("seed").map_or(Ok(0), |value| source.integer("seed", value, 0))?;
+        let seed =
+            table.get("seed").map_or(Ok(DEFAULT_SEED), |value| source.non_negative_integer("seed", value))?;
         let faults = match table.get("fault") {
             Some(value) => parse_faults(&source, value)?,
             None => Vec::new(),
@@ -146,7 +154,7 @@ impl FaultTable<'_, '_> {
             every: self.positive_integer("every")?,
             probability: table
                 .get("probability")
-                .map(|value| source.number("probability", value, 1.0))
+                .map(|value| source.number("probability", value, MAX_PROBABILITY))
                 .transpose()?,
             times: self.positive_integer("times")?,
             from: self.duration("from")?,
@@ -171,10 +179,10 @@ impl FaultTable<'_, '_> {
         parse_action(self.source, name, value, when, lasts).map(Some)
     }
 
-    /// Narrows the functions that a fault names to those that can give an unusual answer. A fault that names
-    /// no function gets all functions that can.
+    /// Narrows the `named` functions of a fault to those that can produce `answer`. If the fault names no
+    /// function, returns all that can, except for AWS operations if the fault has a PKCS#11-only condition.
     ///
-    /// If none of the named functions can give the answer, the list stays unchanged, so that
+    /// If none of the named functions can produce the answer, the list is returned unchanged, so that
     /// [`consistency::check`] reports the error.
     fn functions_for_answer(&self, answer: UnusualAnswer, named: Vec<&'static str>) -> Vec<&'static str> {
         let mut suitable = names::functions_with_answer(answer);
@@ -219,14 +227,14 @@ impl FaultTable<'_, '_> {
     }
 
     fn positive_integer(&self, name: &str) -> Result<Option<u64>, InvalidPlan> {
-        self.table.get(name).map(|value| self.source.integer(name, value, 1)).transpose()
+        self.table.get(name).map(|value| self.source.positive_integer(name, value)).transpose()
     }
 
     /// Reads a member that is a positive integer or a list of such integers. A missing member is an empty
     /// list.
     fn positive_integers(&self, name: &str) -> Result<Vec<u64>, InvalidPlan> {
         let Some(value) = self.table.get(name) else { return Ok(Vec::new()) };
-        self.source.one_or_many(value, |item| self.source.integer(name, item, 1))
+        self.source.one_or_many(value, |item| self.source.positive_integer(name, item))
     }
 
     fn duration(&self, name: &str) -> Result<Option<Duration>, InvalidPlan> {
@@ -264,7 +272,7 @@ fn parse_user(source: &Source<'_>, value: Value<'_, '_>) -> Result<String, Inval
 }
 
 fn parse_node(source: &Source<'_>, name: &str, value: Value<'_, '_>) -> Result<NodeId, InvalidPlan> {
-    let number = source.integer(name, value, 0)?;
+    let number = source.non_negative_integer(name, value)?;
     u16::try_from(number)
         .map(NodeId)
         .map_err(|_| source.error(&value.span(), format!("there is no node {number}")))
@@ -321,7 +329,8 @@ fn parse_delay(source: &Source<'_>, value: Value<'_, '_>) -> Result<Delay, Inval
     }
 }
 
-/// Parses the value of the action member `name`. `lasts` is the fault's `for`, which only events use.
+/// Parses the value of the action member `name`. `lasts` is the value of the fault's `for` member, which only
+/// events use.
 fn parse_action(
     source: &Source<'_>,
     name: &str,
@@ -384,12 +393,14 @@ fn parse_event(source: &Source<'_>, name: &str, value: Value<'_, '_>) -> Result<
 fn parse_return(source: &Source<'_>, value: Value<'_, '_>, when: &Conditions) -> Result<Action, InvalidPlan> {
     // Vendor-defined return codes have no names in Strongroom, so a plan gives them as numbers.
     if matches!(value.get_ref(), DeValue::Integer(_)) {
-        return source.integer("return", value, 1).map(|code| Action::Return(ReturnCode(code)));
+        return source.positive_integer("return", value).map(|code| Action::Return(ReturnCode(code)));
     }
 
     let name = source.string("return", value)?;
 
-    // If the name is unknown, the error suggests a name of the kind that fits the fault's functions.
+    // Look the name up as both kinds, and leave a mismatch with the fault's functions to
+    // `consistency::check`. If both lookups fail, keep the first error, which suggests a name of the kind
+    // that fits the functions.
     let action = if when.aws_function().is_some() {
         throw_action(name).or_else(|error| return_action(name).or(Err(error)))
     } else {

@@ -29,7 +29,7 @@ pub struct Fault {
     pub number: usize,
     /// The line of the plan at which the fault starts.
     pub line: usize,
-    /// The fault's members as written in the plan, on one line.
+    /// The fault's members (TOML keys and their values) as written in the plan, on one line.
     pub text: String,
     /// The name of each member with the position of its value, for error messages.
     pub places: Vec<(String, Place)>,
@@ -91,9 +91,9 @@ pub struct Conditions {
     pub probability: Option<f64>,
     /// The maximum number of times that the fault fires.
     pub times: Option<u64>,
-    /// The time at which the fault becomes active, measured from the loading of the plan.
+    /// When the fault becomes active, as the time since the plan was loaded.
     pub from: Option<Duration>,
-    /// The time at which the fault stops being active, measured from the loading of the plan.
+    /// When the fault stops being active, as the time since the plan was loaded.
     pub until: Option<Duration>,
 }
 
@@ -165,7 +165,8 @@ pub enum Forgotten {
     SessionKeys,
     /// The sessions and logins of all processes, as after a restart of the HSM.
     Sessions,
-    /// Only the call's own session. A fault with an `idle` condition gets this for `forget = "sessions"`.
+    /// Only the call's own session. This is what `forget = "sessions"` means in a fault with an `idle`
+    /// condition.
     IdleSession,
     /// All client processes, whose calls then fail until they finalize the module and initialize it again.
     Clients,
@@ -232,15 +233,15 @@ impl Fault {
         }
     }
 
-    /// Returns the error message for a call that this fault fails.
+    /// Returns the error message for a call that fails because of this fault.
     ///
-    /// The message names the fault by its number and not by its line, because a test that builds its plan
-    /// from dictionaries doesn't know any line numbers.
+    /// The message names the fault by its number and not by its line, because a test may have generated the
+    /// plan from a data structure, in which case its author has never seen the lines.
     pub fn message(&self) -> String {
         format!("injected fault {} makes the call fail (fault plan)", self.number)
     }
 
-    /// Returns the exception message for an AWS call that this fault fails.
+    /// Returns the exception message for an AWS call that fails because of this fault.
     ///
     /// Unless the plan sets a message, the result is AWS's own wording where that is known, followed by
     /// [`Self::message`].
@@ -294,7 +295,8 @@ impl Delay {
             Self::Fixed(delay) => delay,
             Self::Uniform(min, max) => min + (max - min).mul_f64(probability),
             Self::LongTail { median, p99 } => {
-                // The exponent is chosen so that the odds of 99 to 1 map to `p99`.
+                // The quantile function is `median * odds ^ exponent`. The 99th percentile has odds of 99 to
+                // 1, so the exponent is chosen to map those odds to `p99`.
                 let exponent = (p99.as_secs_f64() / median.as_secs_f64()).ln() / 99_f64.ln();
                 let odds = probability / (1.0 - probability);
                 let seconds = median.as_secs_f64() * odds.powf(exponent);

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-/// An offset that the queue adds to all times. A `Duration` can't be negative, so without the offset a new
-/// queue couldn't grant a burst from the unused time before its clock started.
+/// An offset that the queue adds to all times. A new queue must be able to grant a burst as if it had been
+/// idle before time zero, but a `Duration` can't be negative.
 const TIME_OFFSET: Duration = Duration::from_secs(3600);
 
 /// A queue whose jobs run one after another. The queue stores no jobs, only the time at which it becomes
@@ -29,7 +29,9 @@ pub enum QueueDecision {
 impl Queue {
     /// Adds a job that takes the time `cost`, unless the job would have to wait longer than `max_wait`.
     ///
-    /// Up to `burst` of past idle time is credited to the job. `burst` must not exceed one hour.
+    /// `now` is the time since a fixed instant of the caller's choice. If the queue has been idle, the job is
+    /// treated as having started up to `burst` earlier, so that several jobs can be accepted at once. `burst`
+    /// must not exceed one hour.
     pub fn try_enqueue(
         &self,
         now: Duration,

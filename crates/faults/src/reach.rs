@@ -10,8 +10,8 @@ use crate::plan::{Action, Event, Fault, Forgotten};
 const HITS_MODULE_FUNCTIONS: &str =
     "it hits calls such as C_Initialize, which the applications of all clusters make";
 
-/// The other services of a daemon, which a cluster's confined plan must not affect. The default value
-/// describes a daemon that serves nothing else.
+/// What a daemon serves besides the cluster of a plan. A remote client's plan must not affect any of it. The
+/// default value describes a daemon that serves nothing else.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Neighbors {
     /// Whether the daemon has other clusters that applications use.
@@ -24,7 +24,7 @@ pub struct Neighbors {
 
 /// An effect that a fault has outside its cluster.
 pub(crate) struct SideEffect {
-    /// The member of the fault that causes the effect.
+    /// The fault's member (TOML key) that causes the effect.
     pub(crate) member: &'static str,
     /// A clause for the error message that explains the effect.
     pub(crate) reason: &'static str,
@@ -41,7 +41,7 @@ impl Fault {
         Some(SideEffect { member: self.kind(), reason })
     }
 
-    /// Returns the effect on neighbors that results from which calls the fault hits.
+    /// Returns the effect that the fault has on neighbors because it also hits their calls.
     fn spreads_through_calls(&self, neighbors: Neighbors) -> Option<SideEffect> {
         let hits_aws = self.when.aws_function().is_some();
         if neighbors.apis && hits_aws {
@@ -51,7 +51,9 @@ impl Fault {
             return None;
         }
 
-        // An outage that starts at a PKCS#11 call hits all PKCS#11 functions, including those without a slot.
+        // Functions without a slot, such as `C_Initialize`, belong to no single cluster. A fault hits them if
+        // it names them, or if it starts a PKCS#11 outage with `onwards` or `burst`, which hits all
+        // functions.
         let member = if self.when.functions.iter().any(|function| is_module_function(function)) {
             "function"
         } else if self.onwards && !hits_aws {
@@ -68,7 +70,7 @@ impl Fault {
 impl Action {
     /// Returns the reason why the action affects one of the `neighbors`, if it does.
     ///
-    /// The matches list every variant, so that a new kind of fault can't be added without a decision here.
+    /// The `match` expressions have no wildcard arm, so that a new kind of action needs a decision here.
     fn spreads_to(&self, neighbors: Neighbors) -> Option<&'static str> {
         let has_neighbor = neighbors.clusters || neighbors.apis;
         let (spreads, reason) = match self {
@@ -90,7 +92,7 @@ impl Action {
             | Self::Full(_)
             | Self::Answer(_) => return None,
         };
-        spreads.then_some(reason)
+        if spreads { Some(reason) } else { None }
     }
 }
 

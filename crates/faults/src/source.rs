@@ -33,7 +33,7 @@ pub(crate) type Value<'a, 't> = &'a Spanned<DeValue<'t>>;
 
 /// The text of a plan, indexed by line.
 ///
-/// The methods that read a value take the `name` of the value's member, which they use in error messages.
+/// The methods that read a value take the `name` of the value's member (its TOML key), for error messages.
 pub(crate) struct Source<'t> {
     text: &'t str,
     /// The byte offset at which each line starts.
@@ -83,8 +83,16 @@ impl<'t> Source<'t> {
         }
     }
 
+    pub(crate) fn positive_integer(&self, name: &str, value: Value<'_, '_>) -> Result<u64, InvalidPlan> {
+        self.integer(name, value, 1)
+    }
+
+    pub(crate) fn non_negative_integer(&self, name: &str, value: Value<'_, '_>) -> Result<u64, InvalidPlan> {
+        self.integer(name, value, 0)
+    }
+
     /// Reads an integer from `min` to `i64::MAX`, which is the largest integer that TOML allows.
-    pub(crate) fn integer(&self, name: &str, value: Value<'_, '_>, min: u64) -> Result<u64, InvalidPlan> {
+    fn integer(&self, name: &str, value: Value<'_, '_>, min: u64) -> Result<u64, InvalidPlan> {
         if let DeValue::Integer(literal) = value.get_ref()
             && let Ok(number) = u64::from_str_radix(literal.as_str(), literal.radix())
             && (min..=i64::MAX as u64).contains(&number)

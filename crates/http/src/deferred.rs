@@ -10,10 +10,10 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
 
-/// The maximum number of requests that can be deferred at the same time.
+/// The number of permits, and thus the maximum number of requests that can be deferred at the same time.
 const MAX_DEFERRED: u32 = 4096;
-/// A deferred request takes one additional permit for each this many bytes of its body. That rule bounds the
-/// total memory of all deferred requests.
+/// A deferred request takes one permit, plus one for each chunk of this size in its body. The permits
+/// therefore also bound the total memory of all deferred requests.
 const BYTES_PER_PERMIT: usize = 16 * 1024;
 
 /// The wait before a deferred request continues. Stopping the server cuts every wait short.
@@ -52,6 +52,7 @@ impl DeferredRequests {
 
     /// Waits until all deferred requests have finished.
     pub(crate) async fn drain(&self) {
+        // Acquiring fails only for a closed semaphore, and this one is never closed.
         let _ = self.0.acquire_many(MAX_DEFERRED).await;
     }
 }

@@ -47,7 +47,8 @@ pub struct HttpRequest<'a> {
 pub struct HttpResponse {
     /// The HTTP status code.
     pub status: u16,
-    /// The header fields. Names must be lowercase, and a field with an invalid value is omitted.
+    /// The header fields. A name that isn't lowercase causes a panic. A field with an invalid value is
+    /// omitted.
     pub headers: Vec<(&'static str, String)>,
     /// The body, from which the server derives `Content-Length`.
     pub body: Vec<u8>,
@@ -87,7 +88,8 @@ pub(crate) struct ReceivedRequest {
 }
 
 impl HttpResponse {
-    /// A special response that makes the server close the connection without sending anything.
+    /// A sentinel that makes the server close the connection without sending a response. The server
+    /// recognizes it by the status 0, which no real response has.
     pub const NONE: Self = Self { status: 0, headers: Vec::new(), body: Vec::new() };
 
     /// Converts the response for hyper. Unless `keep_alive` is set, the connection closes after the response.
@@ -141,6 +143,7 @@ pub(crate) async fn read_body(
         return Err(HttpError::TooLarge);
     }
 
+    // `Limited` enforces the limit on a chunked body, which has no declared length.
     match timeout(body_timeout, Limited::new(body, MAX_BODY).collect()).await {
         Ok(Ok(collected)) => Ok(collected.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(HttpError::TooLarge),

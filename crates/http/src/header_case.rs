@@ -14,14 +14,14 @@ use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 
-/// The header names that AWS doesn't write in title case, as it does `Content-Length`.
+/// The header names that AWS spells irregularly. It writes other names in title case, like `Content-Length`.
 const IRREGULAR_NAMES: [&str; 3] = ["x-amzn-RequestId", "x-amzn-ErrorType", "smithy-protocol"];
 
 /// Returns response extensions that make hyper write the [`IRREGULAR_NAMES`] with their exact capitalization.
 ///
-/// hyper keeps that extension's type private. It creates the extension only while parsing a request, so that
-/// a proxy can forward the original case. This function therefore has hyper parse a synthetic request that
-/// contains the names, and takes the extensions from that request.
+/// hyper has an extension for the case of header names, but keeps its type private. It creates the extension
+/// only while parsing a request, so that a proxy can forward the original case. This function therefore makes
+/// hyper parse a synthetic request that contains the names, and takes the extensions from that request.
 pub(crate) async fn aws_extensions() -> Extensions {
     let header_lines: String = IRREGULAR_NAMES.iter().map(|name| format!("{name}: 1\r\n")).collect();
     let request = format!("GET / HTTP/1.0\r\n{header_lines}\r\n");

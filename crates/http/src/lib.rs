@@ -3,6 +3,8 @@
 //! One thread does all network I/O, and a bounded pool of threads runs the [`Handler`], which may block. The
 //! server limits the size, duration and number of requests, so that no client can exhaust the daemon's memory
 //! or threads.
+//!
+//! A handler can *defer* a request, which then waits without occupying a thread (see [`Reply::Deferred`]).
 
 #![forbid(unsafe_code)]
 
@@ -74,8 +76,9 @@ struct ServerState {
 
 /// The state of one client's connection.
 struct Connection {
-    peer: IpAddr,
+    peer_ip: IpAddr,
     server: ServerState,
+    /// Becomes true when the server stops.
     stopped: watch::Receiver<bool>,
     /// The connection's share of the connection limit. A connection gives up its permit while its request is
     /// deferred.
@@ -118,6 +121,7 @@ impl Server {
             limits,
             tls,
             handler,
+            // `run` fills in the extensions, because creating them needs the runtime.
             header_case: Extensions::new(),
             connection_permits: Arc::new(Semaphore::new(limits.connections)),
             deferred: DeferredRequests::new(),
@@ -141,6 +145,7 @@ impl Server {
 impl Drop for Server {
     /// Stops accepting connections, and waits a limited time for the requests that are in progress.
     fn drop(&mut self) {
+        // Both calls fail only if the server's thread has already exited, and then there is nothing to stop.
         let _ = self.stop.send(true);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
@@ -159,14 +164,14 @@ impl ServerState {
 }
 
 impl Connection {
-    /// Returns whether the connection may stay open for another request. A connection that gave up its permit
-    /// for a deferred request first tries to get a new permit.
-    async fn keep_alive(&self) -> bool {
+    /// Makes sure that the connection has a permit, which it needs to stay open for another request. Returns
+    /// false if the connection gave up its permit for a deferred request and can't get a new one.
+    async fn try_regain_permit(&self) -> bool {
         let server = &self.server;
         let mut permit = self.permit.lock().await;
 
-        // When many deferred requests finish together, their idle connections may take only half of the
-        // permits, so that new clients can still connect.
+        // Take a permit only while more than half of them are free. Otherwise, when many deferred requests
+        // finish together, their idle connections could take all permits and lock out new clients.
         if permit.is_none() && server.connection_permits.available_permits() > server.limits.connections / 2 {
             *permit = server.try_acquire_permit();
         }
@@ -202,12 +207,13 @@ async fn accept_connections(
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             _ = stopped.changed() => break,
+            // Reap finished connections, so that `tasks` doesn't grow without bound.
             Some(_) = tasks.join_next() => continue,
         };
         let (stream, peer) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                // Errors such as "too many open files" persist for a while, and must not make this loop spin.
+                // Errors such as "too many open files" persist for a while, so sleep instead of spinning.
                 tracing::warn!(%error, "{} can't accept a connection", server.name);
                 sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
@@ -220,7 +226,7 @@ async fn accept_connections(
         };
 
         let connection = Connection {
-            peer: peer.ip(),
+            peer_ip: peer.ip(),
             server: server.clone(),
             stopped: stopped.clone(),
             permit: Mutex::new(Some(permit)),
@@ -228,6 +234,8 @@ async fn accept_connections(
         tasks.spawn(handle_connection(stream, connection));
     }
 
+    // A deferred request can outlive its connection, so it's awaited separately. Whatever is still running
+    // after the timeout is abandoned.
     let drained = async {
         while tasks.join_next().await.is_some() {}
         server.deferred.drain().await;
@@ -238,6 +246,7 @@ async fn accept_connections(
 /// Responds with status 503 to a connection beyond the limit, without waiting for its request.
 fn reject_connection(stream: &TcpStream, server_name: &str) {
     tracing::warn!("{server_name} has the maximum of {MAX_CONNECTIONS} connections, so it rejected one");
+    // The response is best effort, because the accepting task must not wait for this client.
     let _ = stream
         .try_write(b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
 }
@@ -246,9 +255,12 @@ fn reject_connection(stream: &TcpStream, server_name: &str) {
 async fn handle_connection(stream: TcpStream, connection: Connection) {
     let server = &connection.server;
     let mut stopped = connection.stopped.clone();
+    // `TCP_NODELAY` only reduces latency, so a failure to set it is ignored.
     let _ = stream.set_nodelay(true);
 
     let accepted = tokio::select! {
+        // Poll the handshake first, so that a connection that is ready is served even if the server is
+        // stopping.
         biased;
         accepted = timeout(server.limits.head_time, server.tls.accept(stream)) => accepted,
         _ = stopped.wait_for(|stopped| *stopped) => return,
@@ -295,6 +307,7 @@ async fn serve_http<S: AsyncRead + AsyncWrite + Unpin>(stream: S, connection: Ar
         () = sleep(MAX_CONNECTION_AGE) => {}
     }
 
+    // The server is stopping or the connection is too old. Let a request in progress finish before closing.
     http.as_mut().graceful_shutdown();
     let _ = timeout(SHUTDOWN_TIMEOUT, http).await;
 }
@@ -308,8 +321,12 @@ async fn respond(
     let server = &connection.server;
     let (head, body) = request.into_parts();
     let request = match read_body(&head, body, server.limits.body_time).await {
-        Ok(body) => Arc::new(ReceivedRequest { peer: connection.peer, head, body }),
-        Err(error) => return Ok(server.error_response(&head, error).into_hyper(false)),
+        Ok(body) => Arc::new(ReceivedRequest { peer: connection.peer_ip, head, body }),
+        Err(error) => {
+            // The rest of the body may be unread, so the connection can't carry another request.
+            let keep_alive = false;
+            return Ok(server.error_response(&head, error).into_hyper(keep_alive));
+        }
     };
 
     // The handler runs in its own task, so that the request takes effect even if the client times out and
@@ -318,7 +335,7 @@ async fn respond(
     let result = task.await.unwrap_or(Err(HttpError::Panicked));
     let response = result.unwrap_or_else(|error| server.error_response(&request.head, error));
 
-    let keep_alive = connection.keep_alive().await;
+    let keep_alive = connection.try_regain_permit().await;
     if response.status == HttpResponse::NONE.status {
         return Err(io::ErrorKind::ConnectionAborted.into());
     }
@@ -343,6 +360,7 @@ async fn run_handler(
         return Ok(HttpResponse { status: 503, headers: Vec::new(), body: Vec::new() });
     };
 
+    // Release the connection's permit, so that waiting requests can't lock out new clients.
     *connection.permit.lock().await = None;
     delay.elapse(connection.stopped.clone()).await;
     request.run_blocking(continuation).await

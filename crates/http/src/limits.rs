@@ -22,7 +22,7 @@ pub(crate) const MAX_CONNECTION_AGE: Duration = Duration::from_secs(10 * 60);
 /// How long requests in progress may take to finish when a connection or the whole server shuts down.
 pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The limits of a server that tests can lower. Production code uses the defaults.
+/// The configurable limits of a server. Tests lower them, whereas production code uses the defaults.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// The timeout for the TLS handshake, for receiving a request's head, and for an idle connection.

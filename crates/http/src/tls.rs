@@ -26,7 +26,8 @@ pub enum Tls {
 /// A provider of TLS configurations whose certificates can change while the server runs.
 pub trait CertificateSource: Send + Sync {
     /// Returns the TLS configuration for a connection to the server's address `local`, or `None` to close
-    /// that connection. The method runs on the server's I/O thread, so all connections wait until it returns.
+    /// that connection. The method runs on the server's I/O thread and blocks all connections, so it must be
+    /// fast.
     fn config(&self, local: IpAddr) -> Option<Arc<ServerConfig>>;
 }
 
@@ -37,8 +38,8 @@ pub(crate) enum Accepted {
 }
 
 impl Tls {
-    /// Performs the TLS handshake if the connection uses TLS. The caller must apply a timeout, whereas rustls
-    /// limits the size of the handshake's messages.
+    /// Performs the TLS handshake if the connection uses TLS. rustls limits the size of the handshake's
+    /// messages but not its duration, so the caller must apply a timeout.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<Accepted> {
         let config = match self {
             Self::Off => return Ok(Accepted::Plain(stream)),
@@ -50,6 +51,7 @@ impl Tls {
                     return Ok(Accepted::Plain(stream));
                 }
 
+                // A dual-stack socket reports an IPv4 address in its IPv6-mapped form, which is undone here.
                 let local = stream.local_addr()?.ip().to_canonical();
                 source.config(local).ok_or_else(|| io::Error::other("the server has no certificate"))?
             }

@@ -1,4 +1,4 @@
-//! Monotonic timestamps for the timeline's calls and marks.
+//! Monotonic timestamps for the calls and events in a cluster's timeline.
 //!
 //! The timeline stores [`Moment`]s, which never jump when the system clock is set. They are converted to
 //! system time only when the console responds to a request.
@@ -95,11 +95,11 @@ impl Clock {
     /// Checks whether the system clock has jumped. If so, updates the epoch and returns a description of the
     /// jump, such as `3 days back`.
     pub fn follow(&self) -> Option<String> {
-        self.follow_to(Epoch::now()).map(describe_jump)
+        self.adopt_if_jumped(Epoch::now()).map(describe_jump)
     }
 
     /// Adopts `current` as the epoch if the difference amounts to a jump, and returns that jump in seconds.
-    fn follow_to(&self, current: Epoch) -> Option<i64> {
+    fn adopt_if_jumped(&self, current: Epoch) -> Option<i64> {
         let mut epoch = self.0.lock();
         let jump_micros = current.micros - epoch.micros;
         if jump_micros.unsigned_abs() <= MAX_DRIFT_MICROS {
@@ -111,8 +111,8 @@ impl Clock {
     }
 }
 
-/// Describes a jump in the largest unit that fits into it at least twice. The console's page formats ages by
-/// the same rule.
+/// Describes a jump, using the largest unit of which the jump spans at least two. The console's page formats
+/// ages by the same rule.
 fn describe_jump(seconds: i64) -> String {
     let direction = if seconds < 0 { "back" } else { "ahead" };
     let length = seconds.unsigned_abs();
@@ -139,9 +139,9 @@ mod tests {
         assert_eq!(start.moment(start.time(moment)), moment);
         assert_eq!(start.moment(0.0), Moment::default());
 
-        assert_eq!(clock.follow_to(Epoch { micros: start.micros + 900_000 }), None);
+        assert_eq!(clock.adopt_if_jumped(Epoch { micros: start.micros + 900_000 }), None);
         assert_eq!(clock.epoch(), start);
-        assert_eq!(clock.follow_to(Epoch { micros: start.micros - 3_600_000_000 }), Some(-3600));
+        assert_eq!(clock.adopt_if_jumped(Epoch { micros: start.micros - 3_600_000_000 }), Some(-3600));
         assert_eq!(clock.epoch().time(moment), start.time(moment) - 3_600_000.0);
     }
 

@@ -1,12 +1,14 @@
 //! The console's HTTP server, which serves the web page and the JSON that the page requests.
 //!
-//! The page's files contain no secrets and need no authentication. All data and actions require the console's
-//! token in the `Authorization` header, which a page from another site can't send. `Host` and `Origin` must
-//! name the console itself, so that DNS rebinding to the loopback address doesn't bypass that protection.
+//! The page's files contain no secrets and need no authentication. All data and actions require a bearer
+//! credential in the `Authorization` header, which a page from another site can't send. `Host` and `Origin`
+//! must name the console itself, so that DNS rebinding to the loopback address doesn't bypass that
+//! protection.
 //!
-//! The token stays valid across restarts of the daemon, and another user could listen at the console's port
-//! while the daemon is down. The page therefore never sends the token itself. It sends an HMAC of a
-//! challenge, which is different for each start of the server.
+//! The credential is derived from the console's secret token. The token stays valid across restarts of the
+//! daemon, and another user could listen at the console's port while the daemon is down. The page therefore
+//! never sends the token itself. It fetches a challenge, which is different for each start of the server, and
+//! sends the HMAC of that challenge with the token as the key.
 
 use std::io;
 use std::net::SocketAddr;
@@ -51,12 +53,13 @@ impl Console {
         }
 
         let mac = Hmac::<Sha256>::new_from_slice(token.as_bytes()).expect("HMAC accepts keys of any length");
-        let signature = hex(&mac.chain_update(&challenge).finalize().into_bytes());
-        let credentials = [signature, token];
+        let challenge_hmac = hex(&mac.chain_update(&challenge).finalize().into_bytes());
+        let credentials = [challenge_hmac, token];
         let handler = Arc::new(ConsoleHandler { port: OnceLock::new(), challenge, credentials, source });
 
         let server =
             Server::start("the console", listen, Limits::default(), Arc::<ConsoleHandler>::clone(&handler))?;
+        // `set` can't fail, because the port is set only here. Until then, the handler rejects all requests.
         let _ = handler.port.set(server.local_addr().port());
         Ok(Self(server))
     }
@@ -136,7 +139,8 @@ impl ConsoleHandler {
         }
     }
 
-    /// Returns whether `Host` names the console, and so does `Origin` if the browser has sent that header.
+    /// Returns whether the `Host` header names the console. If there is an `Origin` header, it must name the
+    /// console too.
     fn is_same_origin(&self, headers: &HeaderMap) -> bool {
         let host = headers.get("host").and_then(|host| host.to_str().ok());
         if !host.is_some_and(|host| self.is_own_host(host)) {
@@ -163,8 +167,8 @@ impl ConsoleHandler {
 }
 
 fn response(status: u16, content_type: &str, body: String) -> HttpResponse {
-    // Icons are cached for a year. The page needs one of them exactly when the daemon has gone away, which
-    // may be months after the page was opened.
+    // Icons are cached for a year. The page shows one of them when it can't reach the daemon, and so can't
+    // fetch the icon at that time, which may be months after the page was opened.
     let cache_control = if content_type == SVG { "max-age=31536000" } else { "no-store" };
 
     let headers = vec![

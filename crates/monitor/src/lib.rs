@@ -1,7 +1,8 @@
 //! The daemon's monitoring: a console for the browser, and metrics for Prometheus.
 //!
-//! The daemon implements [`Source`], and keeps a [`Timeline`] for each cluster. The console's web page is in
-//! the directory `page/`. The page needs no build step and loads nothing from other sites.
+//! The daemon implements [`Source`], and keeps a [`Timeline`] of each cluster's recent calls and events. The
+//! console's web page is in the directory `page/`. The page needs no build step and loads nothing from other
+//! sites.
 
 #![forbid(unsafe_code)]
 
@@ -23,7 +24,8 @@ pub use timeline::{CallFilter, ErrorGroup, ListedCall, Mark, MarkKind, RecentTot
 
 /// The interface through which the console and the metrics server read the daemon's state and act on it.
 pub trait Source: Send + Sync + 'static {
-    /// Returns the JSON for the console's overview: all clusters with their problems, nodes and call rates.
+    /// Returns the JSON for the console's overview: all clusters with their nodes, their call rates, and the
+    /// problems that need an operator's attention.
     ///
     /// # Errors
     ///

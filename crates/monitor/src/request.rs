@@ -20,7 +20,7 @@ const MIN_PLOT_SECONDS: u64 = 60;
 /// A detailed view of one cluster, which the page requests separately from the overview.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Part {
-    /// The plots and marks of the cluster's recent past.
+    /// The plots of the cluster's recent calls, and the marks for other events in that time.
     Timeline {
         /// The length of the time span, which ends now.
         seconds: u64,
@@ -47,7 +47,7 @@ pub enum Part {
 }
 
 /// An action that the user triggers with a button. The actions on nodes have the same names as the
-/// subcommands of `strongroom fault node`.
+/// subcommands of `strongroom fault node`, and `node` is the node's number.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "action", deny_unknown_fields)]
 #[allow(missing_docs)]
@@ -70,6 +70,8 @@ pub enum Action {
     /// Validates the TOML text of a fault plan without loading the plan.
     CheckPlan { plan: String },
     /// Clears the cluster's fault plan.
+    ///
+    /// The braces make serde reject unknown members, which it would ignore for a unit variant.
     ClearPlan {},
 }
 
@@ -95,7 +97,9 @@ pub enum SourceError {
 /// matches all keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Search {
+    /// The trimmed input, in lowercase.
     lowercase: String,
+    /// The input as a handle, if it's a number.
     handle: Option<Handle>,
 }
 

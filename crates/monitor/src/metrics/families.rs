@@ -1,5 +1,6 @@
 //! Renders a snapshot as OpenMetrics text. This file defines the name, labels and help text of every metric
-//! family, and `docs/reference/metrics.md` lists them for users.
+//! family, which is the set of time series that share a name. `docs/reference/metrics.md` lists them for
+//! users.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,7 +16,7 @@ use super::snapshot::{
 };
 
 /// The return codes whose error counters are exported as 0 before the first error. Prometheus computes a rate
-/// from two samples, so it would miss the errors that make a counter first appear.
+/// from two samples, so it would miss the first errors of a counter that didn't exist before them.
 const PREDECLARED_CODES: [&str; 10] = [
     "CKR_DEVICE_ERROR",
     "CKR_DEVICE_MEMORY",
@@ -141,11 +142,12 @@ impl DaemonMetrics {
     }
 
     fn write_certificates(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let of_clusters = self.labeled_clusters().map(|(labels, cluster)| (labels, &cluster.certificates));
-        let of_daemon = (Labels::default(), &self.certificates);
+        let cluster_certificates =
+            self.labeled_clusters().map(|(labels, cluster)| (labels, &cluster.certificates));
+        let daemon_certificates = (Labels::default(), &self.certificates);
 
         let mut expiries = Vec::new();
-        for (labels, certificates) in of_clusters.chain([of_daemon]) {
+        for (labels, certificates) in cluster_certificates.chain([daemon_certificates]) {
             for certificate in certificates {
                 let labels = labels.with("kind", certificate.kind).with("id", &certificate.id);
                 expiries.push((labels, certificate.end));
@@ -177,8 +179,9 @@ impl DaemonMetrics {
         let by_operation = self.labeled_operations().map(|(labels, operation)| (labels, operation.errors));
         write_family(encoder, Counter, "request_errors", "Requests that failed", by_operation)?;
 
-        // The errors by code have no label for the operation. With that label, a cluster of 28 nodes could
-        // have 30,000 series.
+        // The errors by code have no label for the operation, because a cluster of 28 nodes could then have
+        // 30,000 series. Nodes on other machines have no `clients`, and are omitted because their errors are
+        // unknown here.
         let local_nodes = self.labeled_nodes().filter(|(_, node)| node.clients.is_some());
         let by_code = local_nodes.flat_map(|(labels, node)| {
             errors_by_code(node).into_iter().map(move |(code, count)| (labels.with("code", code), count))
@@ -193,8 +196,8 @@ impl DaemonMetrics {
             encoder.encode_descriptor("request_duration", help, Some(&Unit::Seconds), Histogram)?;
 
         for (labels, OperationMetrics { requests, seconds, buckets, .. }) in self.labeled_operations() {
-            // The snapshot isn't atomic, so a bucket may include a request that the total doesn't include
-            // yet.
+            // The snapshot isn't atomic, so the buckets may include a request that the total doesn't include
+            // yet. Raise the total in that case, so that the `+Inf` bucket isn't negative.
             let in_buckets: u64 = buckets.iter().map(|(_, count)| count).sum();
             let requests = in_buckets.max(*requests);
 
@@ -256,7 +259,7 @@ fn write_family(
     help: &str,
     series: impl IntoIterator<Item = (Labels, u64)>,
 ) -> fmt::Result {
-    // The encoder appends the unit to the name itself.
+    // The encoder appends the unit to the name, so strip the suffix to avoid doubling it.
     let (name, unit) = match name.rsplit_once('_') {
         Some((name, "seconds")) => (name, Some(Unit::Seconds)),
         Some((name, "bytes")) => (name, Some(Unit::Bytes)),

@@ -2,8 +2,7 @@
 //!
 //! The crate `prometheus-client` writes only OpenMetrics 1.0, but many scrapers read only the older format.
 //! In that format, the `HELP` and `TYPE` lines of a counter include the suffix `_total`, and there are no
-//! `UNIT`
-//! and `EOF` lines (<https://prometheus.io/docs/instrumenting/exposition_formats/>).
+//! `UNIT` and `EOF` lines (<https://prometheus.io/docs/instrumenting/exposition_formats/>).
 
 use std::collections::HashSet;
 
@@ -43,8 +42,8 @@ impl Format {
     }
 }
 
-/// Returns the highest quality that the `Accept` headers assign to a media type, or 0 if they don't name the
-/// type. Wildcards such as `*/*` are ignored.
+/// Returns the highest quality (`q`) that the `Accept` headers assign to a media type, or 0 if they don't
+/// name the type. Wildcards such as `*/*` are ignored.
 fn accepted_quality(headers: &HeaderMap, media_type: &str) -> f64 {
     let values = headers.get_all("accept").iter().filter_map(|value| value.to_str().ok());
     values
@@ -55,7 +54,8 @@ fn accepted_quality(headers: &HeaderMap, media_type: &str) -> f64 {
         .fold(0.0, f64::max)
 }
 
-/// Splits a media range into its type and its quality, which is from 0 to 1 (RFC 9110, section 12.5.1).
+/// Splits a media range into its type and its quality, which is from 0 to 1 (RFC 9110, section 12.5.1). A
+/// missing quality counts as 1, and a malformed one as 0.
 fn parse_media_range(range: &str) -> (&str, f64) {
     let mut parts = range.split(';').map(str::trim);
     let media_type = parts.next().unwrap_or_default();

@@ -1,7 +1,7 @@
 //! The HTTP server from which Prometheus scrapes the daemon's metrics.
 //!
-//! `snapshot` has the values that the daemon supplies, `families` renders them as OpenMetrics text, and
-//! `format` converts that text for clients that read only Prometheus' older format.
+//! The module `snapshot` defines the values that the daemon supplies, `families` renders them as OpenMetrics
+//! text, and `format` converts that text for clients that read only Prometheus' older format.
 
 mod families;
 mod format;

@@ -1,7 +1,8 @@
 //! A snapshot of the daemon's state, from which the Prometheus metrics are rendered.
 //!
-//! Under `strongroom run`, each daemon in SoftHSM mode also saves its [`ClusterMetrics`] to a file as JSON.
-//! The run's own daemon reads those files, and adds up the counters of daemons that served the same slot.
+//! `strongroom run` can start further daemons, one for each SoftHSM token that the program uses. Each of them
+//! saves its [`ClusterMetrics`] to a file as JSON. The main daemon of the run reads those files, and adds up
+//! the counters of the daemons that have served the same slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,8 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// The maximum number of distinct names of operations, return codes and faults that are read from saved
-/// snapshots. Each name is leaked, so this limit bounds the memory that a corrupt file can take.
+/// snapshots. Each name is leaked to make it `'static`, so this limit bounds the memory that a corrupt file
+/// can take.
 const MAX_INTERNED_NAMES: usize = 1024;
 /// The maximum length of a name that is read from a saved snapshot, in bytes.
 const MAX_NAME_BYTES: usize = 64;
@@ -26,8 +28,8 @@ pub struct DaemonMetrics {
     pub unavailable: Vec<String>,
     /// The certificates that belong to the daemon and not to a cluster.
     pub certificates: Vec<CertificateMetrics>,
-    /// The number of current problems, keyed by the cluster's name. The key `None` stands for the daemon
-    /// itself.
+    /// The number of problems that `strongroom status` currently reports, keyed by the cluster's name. The
+    /// key `None` stands for the daemon itself.
     pub problems: BTreeMap<Option<String>, ProblemCounts>,
     /// The free space on the disk that holds the home directory, if it can be determined.
     pub free_bytes: Option<u64>,
@@ -80,13 +82,13 @@ pub struct ClusterMetrics {
     pub backups: u64,
     /// When the newest backup was created, in seconds since 1970.
     pub last_backup: Option<u64>,
-    /// The interval between scheduled backups in seconds, or `None` if the cluster gets no scheduled backups.
+    /// The interval between scheduled backups in seconds, or `None` if no backups are scheduled.
     pub backup_interval: Option<u64>,
     /// The size of the cluster's audit logs on this machine, in bytes.
     pub audit_bytes: u64,
     /// The number of injected faults that are currently active.
     pub active_faults: u64,
-    /// How often each kind of fault has fired.
+    /// How many times each kind of fault has fired.
     #[serde(deserialize_with = "deserialize_interned_keys")]
     pub faults_happened: BTreeMap<&'static str, u64>,
     /// The cluster's certificates. They aren't saved with a snapshot.
@@ -159,6 +161,7 @@ impl ClusterMetrics {
     /// Adds the counters that an earlier daemon of the same token has saved. Gauges keep their current
     /// values.
     pub fn add_counters(&mut self, earlier: Self) {
+        // The number of commits is the cluster's revision, which persists across daemons, so it isn't summed.
         self.commits = self.commits.max(earlier.commits);
         self.failed_logins = self.failed_logins.saturating_add(earlier.failed_logins);
         self.refused_clients = self.refused_clients.saturating_add(earlier.refused_clients);

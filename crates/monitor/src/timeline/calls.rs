@@ -1,4 +1,5 @@
-//! The timeline's lists of individual calls. Identical calls within one second are merged into one row.
+//! The lists of individual calls in a cluster's timeline. Identical calls within one second are merged into
+//! one row.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -12,11 +13,11 @@ use strongroom_model::{AWS_OK, Handle, MechanismType, NodeId, ReturnCode};
 use crate::clock::{Epoch, Moment};
 use crate::request::Search;
 
-/// The maximum number of rows per second and list that keep all details of their calls. Further calls are
+/// How many rows a list can add in one second before it drops the details of new calls. Further calls are
 /// distinguished only by function, node, result and fault.
 const MAX_DETAILED_ROWS_PER_SECOND: usize = 100;
-/// The maximum number of rows per second and list. Dropping the details isn't enough to bound the rows,
-/// because clients can report arbitrary function names and return codes.
+/// The maximum number of rows that a list can add in one second. Dropping the details isn't enough to bound
+/// the rows, because clients can report arbitrary function names and return codes.
 const MAX_ROWS_PER_SECOND: usize = 500;
 /// The maximum number of values that the console offers in the menu of one filter.
 const MAX_FILTER_CHOICES: usize = 200;
@@ -26,7 +27,7 @@ const MAX_FILTER_CHOICES: usize = 200;
 pub struct ListedCall {
     // The derived `PartialEq` compares the fields in this order, so the fields that are cheap to compare come
     // first.
-    /// The node that received the call, or `None` if the module rejected the call itself.
+    /// The node that received the call, or `None` if the client library rejected the call itself.
     pub node: Option<NodeId>,
     /// The handle of the key or object that the call used or created.
     pub handle: Option<Handle>,
@@ -38,7 +39,7 @@ pub struct ListedCall {
     pub mechanism: Option<MechanismType>,
     /// The ID of the calling process. It's recorded only for failed calls, and only if it's known.
     pub process: Option<u32>,
-    /// The line in the plan of the fault that fired on the call.
+    /// The line number, in the fault plan, of the fault that fired on the call.
     pub fault: Option<usize>,
     /// The name of the PKCS#11 function, AWS operation or command.
     pub function: Cow<'static, str>,
@@ -78,7 +79,8 @@ impl ListedCall {
             return result != AWS_OK;
         }
 
-        let is_expected = self.fault.is_none() && self.result.is_expected(self.message.is_some());
+        let has_reason = self.message.is_some();
+        let is_expected = self.fault.is_none() && self.result.is_expected(has_reason);
         self.result != ReturnCode::OK && !is_expected
     }
 
@@ -155,8 +157,8 @@ pub(super) struct Row {
 
 /// A list of calls, oldest first.
 ///
-/// The rows of completed seconds are reference-counted. A reader can therefore clone the list cheaply, and
-/// doesn't make new calls wait while it filters the clone.
+/// The rows of completed seconds are reference-counted, so that cloning the list is cheap. A reader filters a
+/// clone, and so doesn't hold the lock that new calls need.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CallList {
     /// The rows of each completed second that had calls.
@@ -168,7 +170,8 @@ pub(super) struct CallList {
 }
 
 impl CallList {
-    /// Adds a call to the current second. The call is dropped if it needs a new row and the second is full.
+    /// Adds a call to the current second. The call is dropped if it needs a new row and the second already
+    /// has [`MAX_ROWS_PER_SECOND`] rows.
     pub(super) fn add(&mut self, mut call: ListedCall, moment: Moment, duration: Option<Duration>) {
         let mut index = self.find_current_row(&call);
         if index.is_none() && self.current.len() >= MAX_DETAILED_ROWS_PER_SECOND {
@@ -193,8 +196,8 @@ impl CallList {
     /// necessary to keep at most `max_rows` rows.
     pub(super) fn complete_second(&mut self, oldest: Moment, max_rows: usize) {
         if !self.current.is_empty() {
-            // Threads read the clock before they acquire the timeline's lock, so rows can arrive out of
-            // order.
+            // Threads read the clock before they acquire the timeline's lock, so rows can arrive out of order
+            // and have to be sorted.
             self.current.sort_by_key(|row| row.moment);
             self.past_len += self.current.len();
             self.past.push_back(self.current.drain(..).collect());
@@ -241,7 +244,7 @@ impl Row {
 pub(super) fn to_json(lists: &[CallList], filter: &CallFilter, epoch: Epoch, now: Moment) -> Value {
     let until = filter.until.map(|until| epoch.moment(until));
 
-    // One row beyond the limit is enough to show that there are more.
+    // Take one row more than the limit, to find out whether the page should offer more rows.
     let mut rows = Vec::new();
     for list in lists {
         let matching = list

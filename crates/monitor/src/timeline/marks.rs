@@ -10,12 +10,11 @@ use strongroom_model::NodeId;
 use crate::clock::{Epoch, Moment};
 
 /// The maximum number of marks that a timeline keeps. The limit is needed because a fault plan can stop and
-/// start nodes arbitrarily often.
+/// start nodes any number of times.
 const MAX_MARKS: usize = 2000;
 /// The maximum number of marks in one response to the console's page.
 const MAX_MARKS_PER_RESPONSE: usize = 200;
-/// A repeated event is merged into an identical mark if it follows that mark's last occurrence within this
-/// time.
+/// The maximum time between two identical events for them to be merged into one mark.
 const MERGE_WINDOW: Duration = Duration::from_secs(10);
 
 /// An event in the life of a cluster, which the console shows beside the plots.
@@ -39,13 +38,13 @@ pub enum MarkKind {
     Start,
     /// A node stopped, was disconnected, or was removed.
     Stop,
-    /// A fault started or fired, other than one that stops or disconnects a node.
+    /// A fault started or fired. Faults that stop or disconnect a node are [`Self::Stop`] instead.
     Fault,
     /// A fault ended.
     Recovery,
     /// A fault plan was loaded or cleared.
     Plan,
-    /// A commit was slow.
+    /// Writing a change to the cluster's store was slow.
     Commit,
     /// A client failed over to another node.
     Failover,
@@ -68,7 +67,7 @@ impl Mark {
     }
 }
 
-/// A mark with the number and the time span of its occurrences.
+/// A mark, with the times of its first and last occurrence and the number of its occurrences.
 #[derive(Debug)]
 struct Entry {
     mark: Mark,
@@ -85,7 +84,7 @@ impl Marks {
     /// Adds a mark. If the list is full, evicts the mark whose last occurrence is the oldest.
     pub(super) fn add(&mut self, mark: Mark, moment: Moment) {
         if self.0.len() == MAX_MARKS {
-            // The first entry isn't necessarily the stalest, because its event may still be repeating.
+            // Search all entries instead of evicting the first one, whose event may still be repeating.
             let stalest = (0..MAX_MARKS).min_by_key(|index| self.0[*index].last).unwrap_or(0);
             self.0.remove(stalest);
         }
@@ -107,6 +106,7 @@ impl Marks {
     /// Returns a JSON array of the newest marks that have occurred since `start`, oldest first.
     pub(super) fn to_json(&self, start: Moment, epoch: Epoch) -> Value {
         let mut entries: Vec<_> = self.0.iter().filter(|entry| entry.last >= start).collect();
+        // Keep the marks that occurred most recently, and then list those by their first occurrence.
         entries.sort_by_key(|entry| entry.last);
         entries.drain(..entries.len().saturating_sub(MAX_MARKS_PER_RESPONSE));
 

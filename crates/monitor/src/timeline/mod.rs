@@ -1,4 +1,7 @@
-//! The history of a cluster's last hour: its calls, their totals for each second, and marks for other events.
+//! The history of a cluster's last hour: its calls, their totals for each second, and *marks* for other
+//! events, such as a node stopping.
+//!
+//! Seconds are numbered from the origin of [`Moment`]. A second is *completed* once a later one has started.
 //!
 //! Recording a call holds one lock briefly. A reader holds that lock only while it copies shared pointers to
 //! the data of completed seconds, and does the rest of its work without the lock.
@@ -32,13 +35,13 @@ use crate::clock::{Epoch, Moment};
 
 /// How long the timeline keeps calls and their totals, in seconds.
 pub(crate) const RETENTION_SECONDS: u64 = 3600;
-/// The maximum number of rows in the list of errors, and in the list of failed calls.
+/// The maximum number of rows in each of [`CallHistory::errors`] and [`CallHistory::app_failures`].
 const MAX_ERROR_ROWS: usize = 20_000;
-/// The maximum number of rows in the list of all other calls.
+/// The maximum number of rows in [`CallHistory::others`].
 const MAX_OTHER_ROWS: usize = 50_000;
 /// The number of seconds over which the current call rates are averaged.
 const RATE_WINDOW_SECONDS: u64 = 10;
-/// How long a failed call counts as a current problem.
+/// How long `strongroom status` and the console report a failed call as a current problem.
 const PROBLEM_WINDOW: Duration = Duration::from_secs(300);
 
 /// The calls and events of one cluster during the last hour.
@@ -49,7 +52,7 @@ pub struct Timeline {
     outages: Mutex<Outages>,
 }
 
-/// The totals of one second for each node. The key `None` has the calls that reached no node.
+/// The totals of one second for each node. The key `None` stands for the calls that reached no node.
 type TotalsByNode = BTreeMap<Option<NodeId>, Totals>;
 
 #[derive(Debug, Default)]
@@ -69,7 +72,7 @@ struct CallHistory {
     others: CallList,
     /// The calls that failed from the application's point of view. This list differs from `errors`, because a
     /// client retries some failed requests, and sends some requests that belong to no call.
-    failed: CallList,
+    app_failures: CallList,
 }
 
 /// The totals of the last few seconds, from which the console computes current rates.
@@ -99,7 +102,7 @@ pub struct ErrorGroup {
 impl Timeline {
     /// Records a call that has just completed. `duration` is `None` if the call wasn't timed.
     pub fn add(&self, call: ListedCall, now: Moment, duration: Option<Duration>) {
-        let error = call.is_error().then_some(call.result);
+        let error = if call.is_error() { Some(call.result) } else { None };
         let mut calls = self.lock_calls(now);
 
         // The totals cover only the cluster's nodes. The AWS APIs count their calls separately.
@@ -111,10 +114,10 @@ impl Timeline {
         list.add(call, now, duration);
     }
 
-    /// Records a call that returned an error to its application, for `strongroom trace errors` and the list
-    /// of problems. The call doesn't count toward any totals.
+    /// Records a call that returned an error to its application, for `strongroom trace errors` and for the
+    /// problems that `strongroom status` reports. Unlike [`Self::add`], this doesn't affect any totals.
     pub fn add_failed(&self, call: ListedCall, moment: Moment) {
-        self.lock_calls(moment).failed.add(call, moment, None);
+        self.lock_calls(moment).app_failures.add(call, moment, None);
     }
 
     /// Adds a mark for an event that happened at `moment`.
@@ -149,6 +152,8 @@ impl Timeline {
     }
 
     /// Returns the JSON for the console's plots and marks, covering the given number of seconds up to `now`.
+    ///
+    /// `measured_since` is when the daemon started to count successful calls, or `None` if it isn't doing so.
     pub fn plots(&self, seconds: u64, measured_since: Option<Moment>, epoch: Epoch, now: Moment) -> Value {
         let range = PlotRange::ending_at(now, seconds);
         let past_totals: Vec<_> = self.lock_calls(now).past_totals.iter().cloned().collect();
@@ -162,7 +167,8 @@ impl Timeline {
 
     /// Returns the totals of the last ten seconds, or `None` while no node responds.
     ///
-    /// The period is shorter if measuring started, or an outage ended, less than ten seconds ago.
+    /// The period is shorter if an outage ended less than ten seconds ago, or if the daemon started to count
+    /// calls (`measured_since`) within that time.
     pub fn recent(&self, measured_since: Moment, now: Moment) -> Option<RecentTotals> {
         let counted_since = self.outages.lock().available_since()?.max(measured_since);
         let first_second = now.second().saturating_sub(RATE_WINDOW_SECONDS).max(counted_since.second());
@@ -190,9 +196,9 @@ impl Timeline {
         now: Moment,
         cause_of: impl Fn(&ListedCall, Moment) -> C,
     ) -> Vec<(C, ErrorGroup)> {
-        let failed = self.lock_calls(now).failed.clone();
+        let app_failures = self.lock_calls(now).app_failures.clone();
         let pkcs11_errors =
-            failed.newest_first().filter(|row| row.call.aws_result.is_none() && row.call.is_error());
+            app_failures.newest_first().filter(|row| row.call.aws_result.is_none() && row.call.is_error());
 
         let mut groups: BTreeMap<(u64, C), ErrorGroup> = BTreeMap::new();
         for row in pkcs11_errors {
@@ -208,7 +214,8 @@ impl Timeline {
                 group.count += row.count;
             }
 
-            // Older calls aren't counted, but they move a group's start back as long as there is no long gap.
+            // A call from before the window isn't counted. It can still move the start of its group back,
+            // unless the gap between them is longer than the window.
             if let Some(group) = groups.get_mut(&key)
                 && group.since.since(moment) <= PROBLEM_WINDOW
             {
@@ -224,8 +231,8 @@ impl Timeline {
     /// Returns up to `limit` of the latest failed calls, newest first. Each call comes with its age, and with
     /// the number of identical calls in the same second.
     pub fn last_errors(&self, limit: usize, now: Moment) -> Vec<(ListedCall, Duration, u64)> {
-        let failed = self.lock_calls(now).failed.clone();
-        failed
+        let app_failures = self.lock_calls(now).app_failures.clone();
+        app_failures
             .newest_first()
             .take(limit)
             .map(|row| (row.call.clone(), now.since(row.moment), row.count))
@@ -277,7 +284,7 @@ impl CallHistory {
 
         let oldest = Moment::from_second(oldest_second);
         self.errors.complete_second(oldest, MAX_ERROR_ROWS);
-        self.failed.complete_second(oldest, MAX_ERROR_ROWS);
+        self.app_failures.complete_second(oldest, MAX_ERROR_ROWS);
         self.others.complete_second(oldest, MAX_OTHER_ROWS);
     }
 }

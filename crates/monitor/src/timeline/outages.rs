@@ -9,7 +9,7 @@ use std::ops::Range;
 use crate::clock::Moment;
 
 /// The maximum number of past outages that are kept. The limit is needed because a fault plan can stop and
-/// start nodes arbitrarily often.
+/// start nodes any number of times.
 const MAX_OUTAGES: usize = 2000;
 
 /// The past and current outages of one cluster.
@@ -38,7 +38,7 @@ impl Outages {
     }
 
     /// Returns the moment since which the cluster has been available without interruption, or `None` during
-    /// an outage.
+    /// an outage. If there has never been an outage, that is the earliest possible moment.
     pub(super) fn available_since(&self) -> Option<Moment> {
         if self.current_start.is_some() {
             return None;
@@ -47,9 +47,9 @@ impl Outages {
     }
 
     /// Returns whether any outage overlaps `range`.
-    pub(super) fn overlap(&self, range: &Range<Moment>) -> bool {
-        // Outages are sorted and disjoint, so only the first outage that ends after the range's start
-        // matters.
+    pub(super) fn overlaps(&self, range: &Range<Moment>) -> bool {
+        // Outages are sorted and disjoint, so it's enough to check the first one that ends after the range's
+        // start. If no past outage does, that is the current outage.
         let index = self.past.partition_point(|outage| outage.end <= range.start);
         let outage_start = self.past.get(index).map(|outage| outage.start).or(self.current_start);
         outage_start.is_some_and(|start| start < range.end)

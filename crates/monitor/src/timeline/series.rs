@@ -68,12 +68,14 @@ pub(super) fn points_with_outage(outages: &Outages, range: PlotRange) -> Vec<boo
     range
         .point_ranges()
         .map(|seconds| {
-            outages.overlap(&(Moment::from_second(seconds.start)..Moment::from_second(seconds.end)))
+            outages.overlaps(&(Moment::from_second(seconds.start)..Moment::from_second(seconds.end)))
         })
         .collect()
 }
 
 /// Returns the JSON with the series of all plots: the call rate, the error rates and two latency percentiles.
+///
+/// The page expects `start`, `step` and the percentiles in milliseconds.
 pub(super) fn to_json(
     history: &[Arc<SecondTotals>],
     range: PlotRange,
@@ -110,6 +112,7 @@ fn call_rates(points: &[Point], step: u64, measured_since: Option<Moment>) -> Ve
         .iter()
         .map(|point| {
             let point_end = Moment::from_second(point.seconds.start + step);
+            // `?` makes the rate unknown if the daemon isn't counting successful calls at all.
             if measured_since? < point_end { Some(point.rate(point.totals.calls)) } else { None }
         })
         .collect()

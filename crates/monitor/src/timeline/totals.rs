@@ -7,8 +7,8 @@ use strongroom_model::ReturnCode;
 /// The number of histogram buckets for each doubling of the duration. With eight buckets, a reported
 /// percentile is at most 9% too high.
 const BUCKETS_PER_DOUBLING: f64 = 8.0;
-/// The number of distinct return codes from which further codes without a name are counted as
-/// `CKR_GENERAL_ERROR`. The limit is needed because a client can report any number as a return code.
+/// Once the totals have this many distinct return codes, any further error whose code has no name is counted
+/// as `CKR_GENERAL_ERROR`. The limit is needed because a client can report any number as a return code.
 const MAX_DISTINCT_CODES: usize = 16;
 
 /// The statistics of a set of calls, such as the calls to one node in one second.
@@ -19,7 +19,7 @@ pub struct Totals {
     /// The number of failed calls for each return code.
     pub(super) errors: Vec<(ReturnCode, u64)>,
     /// A sparse, logarithmic histogram of the durations, as pairs of a bucket's index and its number of
-    /// calls.
+    /// calls. Bucket `i` has the upper bound `2 ^ (i / BUCKETS_PER_DOUBLING)` microseconds.
     buckets: Vec<(u8, u64)>,
     max_duration: Duration,
 }
@@ -44,6 +44,8 @@ impl Totals {
 
         if let Some(duration) = duration {
             let micros = duration.as_secs_f64() * 1e6;
+            // The cast saturates, so very short and very long durations land in the first and the last
+            // bucket.
             let bucket = (micros.log2() * BUCKETS_PER_DOUBLING).ceil() as u8;
             increment(&mut self.buckets, bucket, 1);
             self.max_duration = self.max_duration.max(duration);
@@ -81,6 +83,7 @@ impl Totals {
             cumulative += count;
             if cumulative as f64 >= rank {
                 let upper_bound_ms = (f64::from(bucket) / BUCKETS_PER_DOUBLING).exp2() / 1e3;
+                // The bucket's upper bound can exceed every actual duration, so cap it at the slowest call.
                 return Some(upper_bound_ms.min(self.max_duration.as_secs_f64() * 1e3));
             }
         }

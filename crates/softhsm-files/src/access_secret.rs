@@ -1,10 +1,13 @@
-//! Authenticates a token's daemon and its clients to each other when they run as different users.
+//! Mutual authentication between the daemon that serves a token and a client that runs as a different user.
 //!
-//! Each side proves that it can read the token's files, by sending a hash of a secret from those files.
+//! Each side proves that it can read the token's files. The proof is the SHA-256 hash of three values: a
+//! secret from those files, the prover's side (daemon or client), and the prover's user ID.
 
 use sha2::{Digest, Sha256};
 use strongroom_model::Blob;
 use strongroom_os::files::User;
+
+const ROOT_UID: u32 = 0;
 
 /// A secret that a process can compute only if it's allowed to read a token's files.
 #[derive(Clone, Debug)]
@@ -31,18 +34,20 @@ impl AccessSecret {
     /// The proof is bound to the process's user ID, which the peer learns from the kernel, so another user
     /// can't replay it.
     pub fn prove(&self, prover: Prover) -> [u8; 32] {
+        // Windows has no numeric user IDs, so 0 stands in for the ID there.
         self.proof(prover, User::current().id().unwrap_or(0))
     }
 
     /// Returns whether `proof` is valid for a peer that runs with the user ID `user`.
     pub fn verify(&self, prover: Prover, user: u32, proof: &[u8; 32]) -> bool {
-        // Both sides are hashed again, so the timing of the comparison reveals nothing about the valid proof.
+        // Compare hashes of the two proofs, so that the timing of the comparison reveals nothing about the
+        // valid proof.
         Sha256::digest(self.proof(prover, user)) == Sha256::digest(proof)
     }
 
     /// Returns whether a peer is trusted without a proof, because it runs as root or as this process's user.
     pub fn is_exempt(user: u32) -> bool {
-        user == 0 || Some(user) == User::current().id()
+        user == ROOT_UID || Some(user) == User::current().id()
     }
 
     fn proof(&self, prover: Prover, user: u32) -> [u8; 32] {

@@ -10,6 +10,7 @@ use strongroom_os::{files, places};
 
 /// The maximum size of a configuration file, in MiB.
 const MAX_FILE_MIB: u64 = 1;
+/// The default for `objectstore.umask`.
 const DEFAULT_UMASK: u32 = 0o077;
 
 /// The options of `softhsm2.conf` that Strongroom supports. All other options are ignored.
@@ -39,7 +40,9 @@ pub struct BuildDefaults {
 /// The value of `slots.mechanisms`: a list of allowed mechanisms, or of excluded ones if it starts with `-`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MechanismFilter {
+    /// The mechanisms in the list, in their configured order.
     listed: Vec<MechanismType>,
+    /// Whether `listed` names the excluded mechanisms instead of the allowed ones.
     is_negated: bool,
 }
 
@@ -66,7 +69,8 @@ impl Config {
 
         match strongroom_text::decode(&content) {
             Ok(text) => Ok(Self::parse(text.as_bytes())),
-            // SoftHSM parses raw bytes, so paths and comments can be in any encoding.
+            // The file isn't Unicode, so parse its raw bytes, as SoftHSM does. Paths and comments can be in
+            // any encoding.
             Err(_) => Ok(Self::parse(&content)),
         }
     }
@@ -112,7 +116,7 @@ impl BuildDefaults {
 
     /// Returns the path of the configuration file that this build of SoftHSM would read.
     pub fn config_path(&self) -> PathBuf {
-        // A privileged program must ignore the environment, which its caller controls.
+        // A privileged (for example setuid) program ignores `SOFTHSM2_CONF`, which its caller controls.
         let from_environment =
             std::env::var_os("SOFTHSM2_CONF").filter(|path| !path.is_empty() && !is_privileged());
         let (user_config, system_configs) = places::softhsm_configs();
@@ -129,10 +133,11 @@ impl BuildDefaults {
             return path.clone();
         }
 
+        // If none of the usual files exists, return the first, so that the error names a plausible path.
         system_configs.iter().find(|path| path.exists()).unwrap_or(&system_configs[0]).clone()
     }
 
-    /// Returns the absolute path of the directory in which this build keeps its tokens under `config`.
+    /// Returns the absolute path of the directory in which this build keeps its tokens when it uses `config`.
     pub fn tokens(&self, config: &Config) -> PathBuf {
         let path = config.tokendir.as_deref().or(self.tokendir.as_deref());
         let path = path.unwrap_or(Path::new(Config::DEFAULT_TOKENDIR));
@@ -193,8 +198,8 @@ fn find_compiled_path(library: &[u8], suffix: &str) -> Option<PathBuf> {
         .split(|byte| *byte == 0)
         .filter(|string| string.starts_with(b"/"))
         .filter_map(path_from_bytes)
-        // A string that starts with `/.config` isn't a whole path: SoftHSM appends it to the user's home
-        // directory to find the per-user configuration.
+        // Skip the string that starts with `/.config`. It isn't a whole path: SoftHSM appends it to the
+        // user's home directory to find the per-user configuration.
         .find(|path| path.ends_with(suffix) && !path.starts_with("/.config"))
         .map(Path::to_owned)
 }

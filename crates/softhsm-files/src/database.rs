@@ -1,7 +1,8 @@
 //! Reads a token that SoftHSM's `db` backend has stored in an SQLite database.
 //!
-//! The database has a table of objects, and a table of attributes for each type of value. The first object
-//! holds the attributes of the token itself.
+//! The table `object` has a row for each object. There is also an `attribute_*` table for each type of value,
+//! whose rows start with the value, the attribute's type and the object's ID. The first object holds the
+//! attributes of the token itself.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -39,7 +40,8 @@ pub type Objects = BTreeMap<i64, Result<Attributes, FormatError>>;
 pub fn read(path: &Path) -> Result<Objects, TokenError> {
     let file = files::retry_while_in_use(|| files::open_locked(path))?;
 
-    // No transaction can run while we hold the lock, so a journal must be left over from a killed program.
+    // No transaction can run while the lock is held, so any journal was left behind by a killed program. This
+    // reader can't replay a journal, so it fails instead of returning inconsistent data.
     for suffix in ["-journal", "-wal"] {
         let journal = path.with_file_name(format!("{FILE}{suffix}"));
         if needs_recovery(&journal) {
@@ -76,20 +78,21 @@ fn parse_objects(content: &[u8]) -> Result<Objects, SqliteError> {
 
     for table in ["attribute_boolean", "attribute_integer", "attribute_binary", "attribute_array"] {
         for row in database.table(table)? {
-            // SoftHSM looks up rows by attribute type and object ID, so it never sees a row that belongs to
-            // no object. We skip such rows too.
+            // Skip malformed rows and rows that belong to no object. SoftHSM never sees them either, because
+            // it looks up rows by attribute type and object ID.
             let [value, Column::Integer(attribute), Column::Integer(object_id), ..] = &row.columns[..] else {
                 continue;
             };
             let Some(Ok(attributes)) = objects.get_mut(object_id) else { continue };
 
-            // Each use of an object adds another row for some attributes, such as `CKA_DESTROYABLE`. Only
-            // the first row counts.
+            // SoftHSM adds another row for some attributes, such as `CKA_DESTROYABLE`, each time that it uses
+            // an object. Only the first row counts, so skip the others.
             let attribute = AttributeType(attribute.cast_unsigned());
             if attributes.contains(attribute) {
                 continue;
             }
 
+            // A single malformed attribute makes the whole object corrupt.
             match decode_value(table, value).and_then(|value| coerce(attribute, value)) {
                 Ok(value) => _ = attributes.set(attribute, value),
                 Err(error) => _ = objects.insert(*object_id, Err(error)),
@@ -112,7 +115,11 @@ fn decode_value(table: &'static str, value: &Column) -> Result<Value, FormatErro
     }
 }
 
-/// Decodes a nested template, such as `CKA_WRAP_TEMPLATE`. Its integers are in native byte order.
+/// Decodes a nested template, such as `CKA_WRAP_TEMPLATE`.
+///
+/// Each attribute is stored as its type (8 bytes), the tag for the kind of its value (4 bytes), and the
+/// value. A byte string or a list of mechanisms starts with its length in bytes. Integers are in native byte
+/// order.
 fn decode_template(mut input: Input<'_>) -> Result<Attributes, FormatError> {
     let mut attributes = Attributes::new();
     while !input.is_empty() {

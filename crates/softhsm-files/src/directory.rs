@@ -1,7 +1,9 @@
 //! The directory that holds one token. `docs/internals/softhsm-mode.md` lists its files.
 //!
-//! A token is of one of two kinds. If Strongroom created the token, its objects are in a store. If SoftHSM
-//! wrote the token, Strongroom never modifies SoftHSM's files, and records all changes in separate files.
+//! There are two kinds of tokens. If Strongroom created the token, its objects are in Strongroom's own
+//! database, the *store*. If SoftHSM wrote the token, Strongroom never modifies SoftHSM's files, and records
+//! all changes in separate files. Both kinds have a [`Header`] with the label, the serial number and the
+//! flags.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -17,12 +19,16 @@ use crate::{database, files, homes, object_file};
 
 /// The file that overrides the header of a token that SoftHSM wrote, so that [`TOKEN_FILE`] stays untouched.
 const OVERRIDE_FILE: &str = "strongroom.token";
-/// The attribute in [`OVERRIDE_FILE`] that records the label and serial number of the overridden header.
+// `OVERRIDE_FILE` is an object file. It borrows two standard attribute types to record which header it
+// overrides.
+/// The attribute with the label and serial number of the overridden header.
 const ORIGINAL_IDENTITY: AttributeType = AttributeType::VALUE;
-/// The attribute in [`OVERRIDE_FILE`] that records the flags of the overridden header.
+/// The attribute with the flags of the overridden header.
 const ORIGINAL_FLAGS: AttributeType = AttributeType::VALUE_LEN;
 /// The maximum size of a header file or a key file, in bytes.
 const MAX_SMALL_FILE_SIZE: usize = 64 * 1024;
+/// The mode bits that let the group and other users read a file.
+const GROUP_AND_OTHER_READ_BITS: u32 = 0o044;
 
 /// The path of a token's directory, with methods to locate, read and write the token's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,7 +79,7 @@ impl TokenDirectory {
         &self.0
     }
 
-    /// Returns the path of the store, which holds the records of the token's cluster.
+    /// Returns the path of the store, which holds the objects and users of a token that Strongroom created.
     pub fn store(&self) -> PathBuf {
         self.file("strongroom.store")
     }
@@ -109,7 +115,8 @@ impl TokenDirectory {
         entries
     }
 
-    /// Returns whether the directory contains a token, even a corrupt or unreadable one.
+    /// Returns whether the directory contains a token, even a corrupt or unreadable one. If that can't be
+    /// determined, the result is true.
     pub fn has_token(&self) -> bool {
         [TOKEN_FILE, database::FILE].iter().any(|name| self.file(name).try_exists().unwrap_or(true))
     }
@@ -117,8 +124,9 @@ impl TokenDirectory {
     /// Returns whether the token was written by SoftHSM rather than created by Strongroom.
     pub fn is_written_by_softhsm(&self) -> bool {
         match self.read_token_attributes() {
+            // Only SoftHSM stores a key that is encrypted with the SO PIN.
             Ok(attributes) => attributes.is_some_and(|attributes| attributes.contains(OFFICER_KEY)),
-            // The header is corrupt, or SoftHSM is still writing it, so only the other files can decide.
+            // The header is corrupt, or SoftHSM is still writing it, so decide by the other files.
             Err(_) => !self.has_strongroom_store(),
         }
     }
@@ -129,7 +137,8 @@ impl TokenDirectory {
         os_files::is_writable(data_file.as_deref().unwrap_or(&self.0))
     }
 
-    /// Returns the home directory of the daemon that serves the token to this process.
+    /// Returns the home directory (the directory with the sockets) of the daemon that serves the token to
+    /// this process.
     ///
     /// The name depends on the inode of the token's directory, so a copied token gets a new daemon, and a
     /// moved token keeps its daemon.
@@ -139,22 +148,25 @@ impl TokenDirectory {
         Ok(homes::choose(&homes::preferred_path(identity, slot, sole_user)))
     }
 
-    /// Returns whether this process uses the shared daemon, which locks the token and serves all its writers.
+    /// Returns whether this process uses the token's *shared* daemon, which locks the token and serves all
+    /// users who have write access.
     ///
     /// A user without write access gets a separate daemon. So does every user of a token that SoftHSM wrote,
-    /// because the daemon of such a token learns the PIN.
+    /// because the daemon of such a token learns the PIN, which another user must not see.
     pub fn has_shared_daemon(&self) -> bool {
         self.is_writable() && !self.is_written_by_softhsm()
     }
 
-    /// Reads the token's header, including the changes that Strongroom has made to a header of SoftHSM.
+    /// Reads the token's header. For a token that SoftHSM wrote, this includes Strongroom's changes to the
+    /// header.
     ///
     /// Returns `None` if the directory contains no token.
     pub fn header(&self) -> Result<Option<Header>, TokenError> {
         let Some(base) = self.read_base_header()? else { return Ok(None) };
         let Some(overrides) = self.read_object(OVERRIDE_FILE)? else { return Ok(Some(base)) };
 
-        // The override is outdated if SoftHSM has reinitialized the token, or another token has replaced it.
+        // Ignore the override if it's outdated, because SoftHSM has reinitialized the token or another token
+        // has replaced it.
         if overrides.bytes(ORIGINAL_IDENTITY).is_some_and(|original| original != base.identity()) {
             return Ok(Some(base));
         }
@@ -166,7 +178,8 @@ impl TokenDirectory {
         Ok(Some(Header { flags, ..header }))
     }
 
-    /// Writes the token's header. [`TOKEN_FILE`] is modified only if Strongroom is known to own the token.
+    /// Writes the token's header. For a token that SoftHSM wrote, the header goes into a separate override
+    /// file. [`TOKEN_FILE`] is modified only if Strongroom is known to have created the token.
     pub fn write_header(&self, header: &Header) -> io::Result<()> {
         let attributes = self.read_token_attributes().map_err(io::Error::other)?.unwrap_or_default();
         if attributes.contains(OFFICER_KEY)
@@ -183,11 +196,11 @@ impl TokenDirectory {
 
     /// Atomically creates or replaces one of the token's files.
     ///
-    /// The file gets the owner and permissions of the least readable of [`Self::softhsm_files`], or those of
-    /// the directory if there are no such files.
+    /// The file gets the owner and permissions of the least readable of [`Self::softhsm_files`], so that it
+    /// exposes no more than they do. If there are no such files, it gets those of the directory.
     pub fn add_file(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         let temporary = path.with_extension("new");
-        // A killed process may have left its temporary file behind.
+        // Remove the temporary file that a killed process may have left behind. Normally there is none.
         let _ = fs::remove_file(&temporary);
         let mut file = os_files::create(&temporary, PRIVATE, IfExists::Fail)?;
 
@@ -208,14 +221,16 @@ impl TokenDirectory {
 
     /// Returns the secret that proves read access to the token, or `None` if this process has no such access.
     pub fn access_secret(&self) -> Option<AccessSecret> {
+        // A token that SoftHSM wrote normally has no root key, so its encrypted token key is used instead.
         let stored_key = self.read_key().ok().or_else(|| self.read_officer_key())?;
         Some(AccessSecret::derive(&stored_key))
     }
 
     /// Returns the path of a file in the directory.
     ///
-    /// Unlike `Path::join`, this never reallocates. Many reallocations fill one of glibc's caches of free
-    /// chunks, and a common client with a use-after-free bug then fails for some path lengths.
+    /// Unlike `Path::join`, this never reallocates, which works around a use-after-free bug in a common
+    /// client of the module. Many reallocations would fill one of glibc's caches of free chunks, and that
+    /// client would then fail for some path lengths.
     fn file(&self, name: &str) -> PathBuf {
         let mut path = PathBuf::with_capacity(self.0.as_os_str().len() + 1 + name.len());
         path.extend([self.0.as_path(), Path::new(name)]);
@@ -289,7 +304,7 @@ impl TokenDirectory {
 
 /// Returns the mode bits that let the group and other users read a file, or `u32::MAX` if they are unknown.
 fn shared_read_bits(path: &Path) -> u32 {
-    os_files::access(path).map_or(u32::MAX, |access| access.mode & 0o044)
+    os_files::access(path).map_or(u32::MAX, |access| access.mode & GROUP_AND_OTHER_READ_BITS)
 }
 
 #[cfg(test)]

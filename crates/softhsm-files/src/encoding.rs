@@ -6,7 +6,8 @@ use crate::error::FormatError;
 
 /// A cursor over the unread part of a byte string.
 ///
-/// The cursor only borrows from its input, so a corrupt length field fails before any memory is allocated.
+/// The cursor returns slices of its input instead of copies, so a corrupt length can't cause a huge
+/// allocation.
 pub(crate) struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
@@ -52,8 +53,9 @@ impl<'a> Input<'a> {
 /// Returns [`FormatError::WrongValueType`] if the value can't be converted.
 pub(crate) fn coerce(attribute: AttributeType, value: Value) -> Result<Value, FormatError> {
     let shape = match attribute.shape() {
-        Some(shape) if !value.has_shape(shape) => shape,
-        _ => return Ok(value),
+        None => return Ok(value),
+        Some(shape) if value.has_shape(shape) => return Ok(value),
+        Some(shape) => shape,
     };
 
     let converted = match (value, shape) {

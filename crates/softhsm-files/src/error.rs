@@ -20,8 +20,8 @@ pub enum TokenError {
         /// The error from the operating system.
         error: io::Error,
     },
-    /// This process can't read an object's file, although the file may be intact. The field is the message of
-    /// the underlying error.
+    /// This process can't read an object's file, although the file may be intact. The string is the message
+    /// of the underlying error.
     #[error(
         "{0}; run the command as a user who can read it, or move that file away to do without its object"
     )]
@@ -32,7 +32,8 @@ pub enum TokenError {
     /// Another program is modifying the token.
     #[error("a program is changing {}: end the programs that use SoftHSM, then try again", .0.display())]
     InUse(PathBuf),
-    /// The token's database has a journal, so SQLite must first finish or roll back a transaction.
+    /// The token's database has the journal at this path, so SQLite must first finish or roll back a
+    /// transaction.
     #[error("{} has an unfinished change: end the programs that use SoftHSM, run `softhsm2-util --show-slots`, then try again", .0.display())]
     UnfinishedTransaction(PathBuf),
     /// A file's content isn't in SoftHSM's format.
@@ -46,7 +47,8 @@ pub enum TokenError {
     /// The directory contains both a database and object files, so it's unclear which token is meant.
     #[error("{} has both a database and object files: move away those that objectstore.backend doesn't select", .0.display())]
     TwoFormats(PathBuf),
-    /// Strongroom created the token in SoftHSM mode, so its objects aren't in SoftHSM's format.
+    /// Strongroom created the token while it was standing in for SoftHSM, so the objects aren't in SoftHSM's
+    /// format.
     #[error("{} isn't a token of SoftHSM, but was created after `strongroom softhsm on`: name the others with --token", .0.display())]
     CreatedByStrongroom(PathBuf),
     /// The token with this label has no user PIN.
@@ -59,7 +61,8 @@ pub enum TokenError {
 
 /// The way in which a token, a file or an object violates SoftHSM's format.
 ///
-/// The message is a clause that follows the name of the corrupt item, as in [`TokenError::Corrupt`].
+/// The message is a clause that follows the name of the corrupt item, as in "a.object is damaged: it ends too
+/// early".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "the message of each variant describes it")]
 pub enum FormatError {
@@ -87,6 +90,7 @@ pub enum FormatError {
     MissingTokenObject,
     #[error("{TOKEN_FILE} lacks the label, serial number or flags")]
     IncompleteHeader,
+    /// The string names the attribute, such as "label".
     #[error("the token's {0} is missing or wrong")]
     InvalidTokenAttribute(&'static str),
 }

@@ -24,12 +24,12 @@ pub fn retry_while_in_use<T>(read: impl FnMut() -> Result<T, TokenError>) -> Res
     retry_while(read, |result| matches!(result, Err(TokenError::InUse(_))))
 }
 
-/// Reads and decodes an object file of at most `limit` bytes. Returns `None` if the file doesn't exist.
+/// Reads and decodes an object file of at most `max_len` bytes. Returns `None` if the file doesn't exist.
 ///
-/// A writer truncates the file for each change, and the new content can arrive after the writer has released
-/// its lock. An empty or incomplete file is therefore read again if it has just been modified.
-pub fn read_object(path: &Path, limit: usize) -> Result<Option<Attributes>, TokenError> {
-    let result = retry_while(|| read_object_once(path, limit), |result| is_being_written(path, result));
+/// SoftHSM truncates the file for each change, and the new content can arrive after SoftHSM has released its
+/// lock. If the file is empty or incomplete but has just been modified, the read is therefore retried.
+pub fn read_object(path: &Path, max_len: usize) -> Result<Option<Attributes>, TokenError> {
+    let result = retry_while(|| read_object_once(path, max_len), |result| is_being_written(path, result));
     none_if_not_found(result)
 }
 
@@ -39,9 +39,9 @@ pub fn open_if_exists(path: &Path) -> Result<Option<File>, TokenError> {
     none_if_not_found(retry_while_in_use(|| open_locked(path)))
 }
 
-/// Reads a whole file of at most `limit` bytes while holding a shared lock.
-pub fn read(path: &Path, limit: usize) -> Result<Blob, TokenError> {
-    read_open_file(&open_locked(path)?, path, limit)
+/// Reads a whole file of at most `max_len` bytes while holding a shared lock.
+pub fn read(path: &Path, max_len: usize) -> Result<Blob, TokenError> {
+    read_open_file(&open_locked(path)?, path, max_len)
 }
 
 /// Returns the paths of a directory's entries, sorted by name.
@@ -51,7 +51,7 @@ pub fn entries(directory: &Path) -> Result<Vec<PathBuf>, TokenError> {
         paths.push(entry.map_err(TokenError::io(directory))?.path());
     }
 
-    // Sort the paths as strings: `Path` compares by components, which takes longer than the listing itself.
+    // Compare the paths as strings. `Path` compares by components, which would take longer than the listing.
     paths.sort_unstable_by(|a, b| a.as_os_str().cmp(b.as_os_str()));
     Ok(paths)
 }
@@ -74,21 +74,22 @@ pub(crate) fn open_locked(path: &Path) -> Result<File, TokenError> {
     Ok(file)
 }
 
-/// Reads a whole file of at most `limit` bytes. `path` is used only for errors.
-pub(crate) fn read_open_file(file: &File, path: &Path, limit: usize) -> Result<Blob, TokenError> {
+/// Reads a whole file of at most `max_len` bytes. `path` is used only for errors.
+pub(crate) fn read_open_file(file: &File, path: &Path, max_len: usize) -> Result<Blob, TokenError> {
     let size = file.metadata().map_err(TokenError::io(path))?.len();
-    if size > limit as u64 {
-        return Err(TokenError::corrupt(path, FormatError::TooLarge { size, limit }));
+    if size > max_len as u64 {
+        return Err(TokenError::corrupt(path, FormatError::TooLarge { size, limit: max_len }));
     }
 
-    // Allocate the whole buffer at once, because growing it would leave unwiped copies of keys in memory.
+    // Allocate the whole buffer at once, because growing it would leave unwiped copies of keys in memory. The
+    // extra byte lets `read_to_end` detect the end without growing the buffer.
     let mut content = Vec::with_capacity(size as usize + 1);
     file.take(size).read_to_end(&mut content).map_err(TokenError::io(path))?;
     Ok(Blob::from(content))
 }
 
-fn read_object_once(path: &Path, limit: usize) -> Result<Attributes, TokenError> {
-    let content = read(path, limit)?;
+fn read_object_once(path: &Path, max_len: usize) -> Result<Attributes, TokenError> {
+    let content = read(path, max_len)?;
     object_file::decode(&content).map_err(|problem| TokenError::corrupt(path, problem))
 }
 
@@ -104,7 +105,8 @@ fn is_being_written(path: &Path, result: &Result<Attributes, TokenError>) -> boo
 fn was_just_modified(path: &Path) -> bool {
     let Ok(modified) = fs::metadata(path).and_then(|metadata| metadata.modified()) else { return false };
 
-    // The modification time can be in the future if the clock of a network file system is ahead of ours.
+    // Use the distance in either direction. The modification time can be in the future if the clock of a
+    // network file system is ahead of the local clock.
     let distance = modified.elapsed().unwrap_or_else(|ahead| ahead.duration());
     distance < WRITE_TIMEOUT
 }

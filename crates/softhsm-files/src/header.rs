@@ -13,13 +13,14 @@ pub const LABEL: A = A(0x8000_5349);
 pub const SERIAL: A = A(0x8000_534a);
 /// The attribute with the token's flags.
 const FLAGS: A = A(0x8000_534b);
-/// The attribute with the token's key, encrypted with the SO PIN. Only tokens that SoftHSM wrote have it.
+/// The attribute with the token key (the key for its private objects), encrypted with the SO PIN. Only tokens
+/// that SoftHSM wrote have this attribute.
 pub const OFFICER_KEY: A = A(0x8000_534c);
-/// The attribute with the token's key, encrypted with the user PIN.
+/// The attribute with the token key, encrypted with the user PIN.
 pub const USER_KEY: A = A(0x8000_534d);
 
-/// The fields that `C_GetTokenInfo` needs. The module reads them from disk, so it can list tokens without
-/// starting their daemons.
+/// The fields that `C_GetTokenInfo` needs. Strongroom's PKCS#11 module reads them from disk, so that it can
+/// list tokens without starting a daemon for each of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     /// The label, padded as the application passed it.
@@ -38,6 +39,7 @@ impl Header {
             serial: attributes.bytes(SERIAL)?.try_into().ok()?,
             flags: attributes.ulong(FLAGS)?,
         };
+        // Normalize the label, which may have leftover bytes after a NUL.
         Some(header.with_label(&header.label))
     }
 
@@ -70,6 +72,7 @@ impl Header {
 }
 
 /// Returns the slot ID that SoftHSM assigns to a token: the lowest 31 bits of its hexadecimal serial number.
+/// A malformed serial number yields 0.
 pub fn slot_from_serial(serial: &str) -> u64 {
     u64::from_str_radix(serial, 16).unwrap_or(0) & 0x7fff_ffff
 }

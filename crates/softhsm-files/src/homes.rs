@@ -1,7 +1,11 @@
-//! Chooses and recognizes the temporary home directories of the daemons that serve tokens in SoftHSM mode.
+//! Chooses and recognizes the home directories of the daemons that serve tokens in SoftHSM mode.
 //!
-//! A home directory is named `strongroom-token-DEVICE-INODE-SLOT`. The suffix `-rUSER` marks a daemon that
-//! serves a single user. A further suffix `.1` to `.3` is added if other users have taken the name.
+//! In that mode, each token gets a daemon on demand. The daemon keeps its sockets in a temporary *home
+//! directory*, whose path every client of the token must be able to compute.
+//!
+//! The name is `strongroom-token-DEVICE-INODE-SLOT`, from the identity of the token's directory and the
+//! token's slot ID. The suffix `-rUSER` marks a daemon that serves a single user, as opposed to a *shared*
+//! daemon. A further suffix `.1` to `.3` is added if other users have taken the name.
 
 use std::path::{Path, PathBuf};
 
@@ -20,8 +24,8 @@ const MIN_FREE_SPACE: u64 = 1024 * 1024;
 const NAME_PREFIX: &str = "strongroom-token-";
 /// The text before the user ID in the name of a home directory whose daemon serves a single user.
 const USER_SEPARATOR: &str = "-r";
-/// The number of alternative names for a home directory. Each other user can block one name with a leftover
-/// directory.
+/// The number of alternative names for a home directory. Several are needed because another user's leftover
+/// directory blocks its name.
 const MAX_NAMES: usize = 4;
 
 /// Returns the preferred home directory for the daemon of a token. If `sole_user` is set, the daemon serves
@@ -41,7 +45,8 @@ pub fn choose(home: &Path) -> PathBuf {
         .find(|path| !is_foreign(path) && path.parent().is_some_and(is_writable_with_space))
         .unwrap_or(&candidates[0]);
 
-    // A daemon may already run at another path. Another user's daemon counts only if it's a shared one.
+    // Prefer a daemon that is already running at another path. A daemon of another user is accepted only if
+    // it's a shared daemon.
     let is_shared = !home.to_string_lossy().contains(USER_SEPARATOR);
     let running = candidates
         .iter()
@@ -75,7 +80,7 @@ pub fn is_home(path: &Path) -> bool {
     slot_of(path).is_some()
 }
 
-/// Returns all paths that a home directory can have, in the order of preference.
+/// Returns all paths that a home directory can have, in order of preference.
 fn alternative_paths(home: &Path) -> Vec<PathBuf> {
     let mut paths = Vec::new();
     for directory in [BASE_DIRECTORY, FALLBACK_BASE_DIRECTORY] {
@@ -92,7 +97,7 @@ fn is_foreign(path: &Path) -> bool {
 }
 
 fn is_writable_with_space(directory: &Path) -> bool {
-    // A file system without a size limit reports a size of zero.
+    // A file system without a size limit reports a size of zero, and must not count as full.
     let is_full = files::space(directory)
         .is_ok_and(|space| space.size > 0 && space.free_for_new_files() < MIN_FREE_SPACE);
     files::is_writable(directory) && !is_full

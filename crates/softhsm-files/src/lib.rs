@@ -1,7 +1,8 @@
 //! Reads SoftHSM's configuration and token directories, and manages the files that Strongroom adds in SoftHSM
 //! mode, where its PKCS#11 module replaces SoftHSM's library.
 //!
-//! The module links this crate, so the crate decrypts nothing. Decryption is in `crates/softhsm`.
+//! That module is loaded into applications and links this crate, so the crate decrypts nothing. Decryption is
+//! in `crates/softhsm`.
 //!
 //! SoftHSM's file formats are defined by `src/lib/object_store` in <https://github.com/softhsm/SoftHSMv2>.
 

@@ -1,7 +1,9 @@
 //! The format of the files in which SoftHSM's `file` backend stores one object each.
 //!
 //! A file starts with a generation counter, which grows with each change. Each attribute follows as its type,
-//! a tag for the kind of its value, and the value. All integers are big-endian and have 8 bytes.
+//! a tag for the kind of its value, and the value. A boolean takes one byte. A byte string or a nested
+//! template starts with its length in bytes, and a list of mechanisms starts with their count. All integers
+//! are big-endian and have 8 bytes.
 
 use std::path::Path;
 
@@ -16,6 +18,18 @@ const ULONG: u64 = 2;
 const BYTES: u64 = 3;
 const TEMPLATE: u64 = 4;
 const MECHANISMS: u64 = 5;
+
+/// The generation counter in the files that [`encode`] writes.
+const FIRST_GENERATION: u64 = 1;
+
+/// Where a list of attributes is in an object file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Level {
+    /// The object's own attributes.
+    Object,
+    /// The attributes in a template, such as `CKA_WRAP_TEMPLATE`.
+    Template,
+}
 
 /// Returns whether a path has the extension of object files, `.object`.
 pub fn has_extension(path: &Path) -> bool {
@@ -36,11 +50,11 @@ pub fn decode(content: &[u8]) -> Result<Attributes, FormatError> {
 
     let mut input = Input::new(content);
     let _generation = input.take_u64_be()?;
-    decode_attributes(input, false)
+    decode_attributes(input, Level::Object)
 }
 
 /// Decodes attributes up to the end of `input`. A nested template can't contain another template.
-fn decode_attributes(mut input: Input<'_>, is_nested: bool) -> Result<Attributes, FormatError> {
+fn decode_attributes(mut input: Input<'_>, level: Level) -> Result<Attributes, FormatError> {
     let mut attributes = Attributes::new();
 
     // Like SoftHSM, ignore trailing bytes that are too few for an attribute type.
@@ -53,10 +67,10 @@ fn decode_attributes(mut input: Input<'_>, is_nested: bool) -> Result<Attributes
                 let len = input.take_u64_be()?;
                 Value::from(input.take(len)?)
             }
-            TEMPLATE if !is_nested => {
+            TEMPLATE if level == Level::Object => {
                 let len = input.take_u64_be()?;
                 let template = Input::new(input.take(len)?);
-                Value::Template(decode_attributes(template, true)?)
+                Value::Template(decode_attributes(template, Level::Template)?)
             }
             MECHANISMS => {
                 let count = input.take_u64_be()?;
@@ -71,11 +85,12 @@ fn decode_attributes(mut input: Input<'_>, is_nested: bool) -> Result<Attributes
     Ok(attributes)
 }
 
-/// Encodes attributes as an object file of generation 1. Mechanism lists and nested templates are omitted.
+/// Encodes attributes as an object file. Mechanism lists and nested templates are omitted.
 ///
-/// The encoding must never change, because overlays on disk identify SoftHSM's objects by its hash.
+/// The encoding must never change. Strongroom saves its changes to SoftHSM's objects in a separate file,
+/// which identifies each object by a hash of this encoding.
 pub fn encode(attributes: &Attributes) -> Vec<u8> {
-    let mut content = pack(&[1], &[]);
+    let mut content = pack(&[FIRST_GENERATION], &[]);
     for (attribute, value) in attributes.iter() {
         content.extend(match value {
             Value::Bool(value) => pack(&[attribute.0, BOOL], &[if *value { 0xff } else { 0 }]),

@@ -1,8 +1,12 @@
 //! A minimal reader for the tables of an SQLite database that has been loaded into memory.
 //!
 //! SoftHSM's tables have few columns and no indexes, so parsing the file directly costs less than compiling
-//! SQLite's C library in every build. Terms, offsets and formulas are those of the file format's
-//! specification: <https://www.sqlite.org/fileformat2.html>.
+//! SQLite's C library in every build.
+//!
+//! A database is an array of pages, and each table is a b-tree of pages. Interior pages point to child pages,
+//! and each *cell* of a leaf page holds one row. The row's *payload* is a *record* of column values, and
+//! continues on a chain of overflow pages if it's long. Terms, offsets and formulas are those of the file
+//! format's specification: <https://www.sqlite.org/fileformat2.html>.
 
 use strongroom_model::Blob;
 
@@ -13,10 +17,26 @@ const DATABASE_HEADER_LEN: usize = 100;
 /// The smallest usable size of a page that the format allows, in bytes.
 const MIN_USABLE_SIZE: usize = 480;
 /// The maximum number of columns in a row, which is SQLite's default limit. Without a limit, a small file
-/// could use much memory, because a column can take just one byte in the file.
+/// could use a lot of memory, because a column can take just one byte in the file.
 const MAX_COLUMNS: usize = 2000;
 /// The root page of the schema table, which lists all other tables.
 const SCHEMA_PAGE: u32 = 1;
+/// The index of the schema table's column that has the number of a table's root page.
+const ROOT_PAGE_COLUMN: usize = 3;
+
+// The offsets of the fields in the database header.
+const PAGE_SIZE_OFFSET: usize = 16;
+const RESERVED_SIZE_OFFSET: usize = 20;
+const PAGE_COUNT_OFFSET: usize = 28;
+
+// The layout of a b-tree page's header, which is followed by the 2-byte offset of each cell.
+const CELL_COUNT_OFFSET: usize = 3;
+const RIGHTMOST_CHILD_OFFSET: usize = 8;
+const LEAF_HEADER_LEN: usize = 8;
+const INTERIOR_HEADER_LEN: usize = 12;
+
+/// The length of an overflow page's header, which is the number of the next page.
+const OVERFLOW_HEADER_LEN: usize = 4;
 
 // The two page types of a table's b-tree.
 const INTERIOR_PAGE: u8 = 0x05;
@@ -89,18 +109,18 @@ impl<'a> Database<'a> {
         }
         let header = Reader(bytes);
 
-        let page_size = match header.u16_at(16)? {
+        let page_size = match header.u16_at(PAGE_SIZE_OFFSET)? {
             // A page size of 65536 doesn't fit into two bytes, and is stored as 1.
             1 => 65536,
             size => usize::from(size),
         };
-        let reserved_size = usize::from(header.u8_at(20)?);
+        let reserved_size = usize::from(header.u8_at(RESERVED_SIZE_OFFSET)?);
         let usable_size = page_size.saturating_sub(reserved_size);
         if !page_size.is_power_of_two() || usable_size < MIN_USABLE_SIZE {
             return Err(SqliteError::InvalidPageSize(page_size));
         }
 
-        let page_count = header.u32_at(28)?;
+        let page_count = header.u32_at(PAGE_COUNT_OFFSET)?;
         let file_size = bytes.len();
         if !file_size.is_multiple_of(page_size) || file_size / page_size < page_count as usize {
             return Err(SqliteError::WrongFileSize { page_count, page_size, file_size });
@@ -114,8 +134,8 @@ impl<'a> Database<'a> {
         let schema = self.read_tree(SCHEMA_PAGE)?;
         let definition = schema.iter().find(|row| defines_table(row, name));
 
-        // The fourth column of the schema table is the number of the root page.
-        match definition.and_then(|row| row.columns.get(3)) {
+        match definition.and_then(|row| row.columns.get(ROOT_PAGE_COLUMN)) {
+            // An out-of-range number becomes page 0, which doesn't exist, so `read_tree` reports it.
             Some(Column::Integer(root_page)) => self.read_tree(u32::try_from(*root_page).unwrap_or(0)),
             _ => Err(SqliteError::MissingTable(name)),
         }
@@ -127,7 +147,7 @@ impl<'a> Database<'a> {
         let mut stack = vec![root_page];
 
         // In a valid file, no page is referenced twice and no byte belongs to two rows. These budgets keep a
-        // small corrupt file from causing an endless loop or using much memory.
+        // small corrupt file from causing an endless loop or using a lot of memory.
         let mut pages_left = self.bytes.len() / self.page_size;
         let mut bytes_left = self.bytes.len();
 
@@ -135,19 +155,20 @@ impl<'a> Database<'a> {
             pages_left = pages_left.checked_sub(1).ok_or(SqliteError::PageCycle)?;
             let page = self.page(number)?;
             let header_offset = if number == 1 { DATABASE_HEADER_LEN } else { 0 };
-            let cell_count = usize::from(page.u16_at(header_offset + 3)?);
+            let cell_count = usize::from(page.u16_at(header_offset + CELL_COUNT_OFFSET)?);
 
             match page.u8_at(header_offset)? {
                 INTERIOR_PAGE => {
+                    // Push the children in reverse, so that the leftmost child is visited first.
                     stack.extend(child_pages(&page, header_offset, cell_count)?.into_iter().rev());
                     if stack.len() > pages_left {
                         return Err(SqliteError::PageCycle);
                     }
                 }
                 LEAF_PAGE => {
-                    // The offsets of the cells follow the 8-byte header of a leaf page.
                     for index in 0..cell_count {
-                        let cell_offset = usize::from(page.u16_at(header_offset + 8 + 2 * index)?);
+                        let cell_offset =
+                            usize::from(page.u16_at(header_offset + LEAF_HEADER_LEN + 2 * index)?);
                         rows.push(self.read_row(&page, cell_offset, &mut bytes_left)?);
                     }
                 }
@@ -186,13 +207,13 @@ impl<'a> Database<'a> {
             return Ok(payload);
         }
 
-        // Each overflow page starts with the number of the next page. Every page adds to the payload, so the
-        // loop ends even if the pages form a cycle.
+        // The number of the first overflow page follows the local part. Every page adds to the payload, so
+        // the loop ends even if the pages form a cycle.
         let mut next_page = page.u32_at(offset + local_len)?;
         while payload.len() < len {
             let overflow_page = self.page(next_page)?;
-            let chunk_len = (len - payload.len()).min(self.usable_size - 4);
-            payload.extend(overflow_page.bytes_at(4, chunk_len)?);
+            let chunk_len = (len - payload.len()).min(self.usable_size - OVERFLOW_HEADER_LEN);
+            payload.extend(overflow_page.bytes_at(OVERFLOW_HEADER_LEN, chunk_len)?);
             next_page = overflow_page.u32_at(0)?;
         }
         Ok(payload)
@@ -200,7 +221,7 @@ impl<'a> Database<'a> {
 
     /// Returns how many bytes of a payload are stored on the leaf page itself rather than on overflow pages.
     ///
-    /// The formula is in the section "B-tree Pages" of SQLite's file format.
+    /// The formula and its constants are from the section "B-tree Pages" of SQLite's file format.
     const fn local_payload_len(&self, payload_len: usize) -> usize {
         let max_local = self.usable_size - 35;
         if payload_len <= max_local {
@@ -257,7 +278,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Returns whether a row of the schema table, whose first columns are a type and a name, defines a table.
+/// Returns whether a row of the schema table defines the table `table_name`. Such a row starts with the type
+/// `table` and the name.
 fn defines_table(row: &Row, table_name: &str) -> bool {
     let [Column::Bytes(kind), Column::Bytes(name), ..] = &row.columns[..] else { return false };
     **kind == *b"table" && **name == *table_name.as_bytes()
@@ -265,20 +287,20 @@ fn defines_table(row: &Row, table_name: &str) -> bool {
 
 /// Returns the page numbers of an interior page's children, from left to right.
 fn child_pages(page: &Reader<'_>, header_offset: usize, cell_count: usize) -> Result<Vec<u32>, SqliteError> {
-    // The offsets of the cells follow the 12-byte header, and each cell starts with a child's page number.
+    // Each cell starts with a child's page number.
     let mut children = Vec::new();
     for index in 0..cell_count {
-        let cell_offset = usize::from(page.u16_at(header_offset + 12 + 2 * index)?);
+        let cell_offset = usize::from(page.u16_at(header_offset + INTERIOR_HEADER_LEN + 2 * index)?);
         children.push(page.u32_at(cell_offset)?);
     }
 
     // The rightmost child has no cell: its page number is in the header.
-    children.push(page.u32_at(header_offset + 8)?);
+    children.push(page.u32_at(header_offset + RIGHTMOST_CHILD_OFFSET)?);
     Ok(children)
 }
 
-/// Decodes a record, which consists of the length of its header, the serial type of each column, and the
-/// value of each column.
+/// Decodes a record. It consists of the length of its header, the *serial type* of each column (a number that
+/// encodes the value's type and length), and then the value of each column.
 fn decode_record(record: &Reader<'_>) -> Result<Vec<Column>, SqliteError> {
     let (header_len, mut type_offset) = record.varint_at(0)?;
     let header_len = usize::try_from(header_len).map_err(|_| SqliteError::RowTooLong)?;
@@ -300,7 +322,8 @@ fn decode_record(record: &Reader<'_>) -> Result<Vec<Column>, SqliteError> {
     Ok(columns)
 }
 
-/// Returns how many bytes a value of a serial type takes; see "Record Format" in SQLite's file format.
+/// Returns how many bytes a value of a serial type takes. The numbers here and in [`decode_column`] are from
+/// the table in the section "Record Format" of SQLite's file format.
 fn value_len(serial_type: u64) -> Result<usize, SqliteError> {
     match serial_type {
         0 | 8 | 9 => Ok(0),

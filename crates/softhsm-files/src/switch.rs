@@ -1,5 +1,7 @@
-//! Locates and reads the files that `strongroom softhsm on` creates next to SoftHSM's library when it
-//! replaces the library with Strongroom's module.
+//! Locates and reads the files that `strongroom softhsm on` creates next to SoftHSM's library.
+//!
+//! That command turns on *SoftHSM mode*: it replaces the library with Strongroom's PKCS#11 module. The files
+//! are *trusted* only if they have the same owner as the library.
 
 use std::path::{Path, PathBuf};
 
@@ -37,7 +39,8 @@ impl Switch {
         self.sibling_file("json")
     }
 
-    /// Returns the path to which the `strongroom` command is copied if root can't trust the original file.
+    /// Returns the path to which the `strongroom` command is copied when root turns SoftHSM mode on, if other
+    /// users could replace the command at its own path, or can't access it there.
     pub fn command_copy(&self) -> PathBuf {
         self.sibling_file("daemon")
     }
@@ -47,7 +50,8 @@ impl Switch {
         self.sibling_file("defaults")
     }
 
-    /// Returns the twin file that `strongroom softhsm on --strict` creates by probing SoftHSM's library.
+    /// Returns the twin file, which describes the behavior of SoftHSM's library so that the module can
+    /// imitate it. `strongroom softhsm on --strict` creates the file by probing that library.
     pub fn twin_file(&self) -> PathBuf {
         self.sibling_file("toml")
     }
@@ -79,7 +83,8 @@ impl Switch {
 
     /// Returns whether a file exists, has the same owner as the library, and isn't a symbolic link.
     ///
-    /// If the library is in a shared directory, any user could create a file with one of the expected names.
+    /// The check is needed because the library may be in a directory in which any user can create a file with
+    /// one of the expected names.
     fn is_trusted(&self, file: &Path) -> bool {
         let Ok(file_access) = files::access(file) else { return false };
         let Ok(library_access) = files::access(&self.library) else { return false };

@@ -1,5 +1,6 @@
 //! Reads and decrypts the tokens of SoftHSM 2, whether they are stored as object files or in an SQLite
-//! database. An [`Overlay`] records changes to such a token, so this crate never modifies SoftHSM's files.
+//! database. An [`Overlay`] records changes to such a token in a separate file, so this crate never modifies
+//! SoftHSM's files.
 //!
 //! Like SoftHSM, the reader continues with a token's remaining objects if one object is unreadable. It
 //! reports the unreadable object, so that no key is lost unnoticed.

@@ -1,4 +1,7 @@
 //! Loads a SoftHSM token from its directory, and decrypts its objects with the user PIN.
+//!
+//! The attributes of private objects are encrypted with the *token key*. The token stores that key twice:
+//! encrypted with the user PIN, and encrypted with the PIN of the security officer (SO).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,6 +20,8 @@ use crate::token_key::{SealedKey, TokenKey};
 const GENERATION_FILE: &str = "generation";
 /// The maximum size of an object file, in bytes.
 const MAX_OBJECT_FILE_SIZE: usize = 64 * 1024 * 1024;
+/// The length of an unencrypted `CK_DATE`, which is `YYYYMMDD`.
+const PLAIN_DATE_LEN: usize = 8;
 
 /// A snapshot of a SoftHSM token, whose private objects are still encrypted.
 pub struct Token {
@@ -167,8 +172,7 @@ impl Token {
         self.unreadable.keys().map(String::as_str)
     }
 
-    /// Returns the token key as encrypted with a role's PIN, or `None` if the role has no
-    /// PIN.
+    /// Returns the token key as encrypted with a role's PIN, or `None` if the role has no PIN.
     pub(crate) fn sealed_key(&self, role: Role) -> Option<&SealedKey> {
         if role == Role::Admin { Some(&self.officer_key) } else { self.user_key.as_ref() }
     }
@@ -202,6 +206,8 @@ impl Token {
         for file in object_files {
             let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
             match read_object(file).transpose() {
+                // Fail the whole read, so that the caller retries it. Any other error affects only this
+                // object.
                 Some(Err(error @ TokenError::InUse(_))) => return Err(error),
                 Some(result) => _ = objects.insert(name, result),
                 // SoftHSM has deleted the object since the directory was listed.
@@ -234,6 +240,7 @@ impl Token {
         attributes: &Attributes,
         objects: ReadResults,
     ) -> Result<Self, TokenError> {
+        // A token that Strongroom created has a similar header, but no encrypted token key.
         if attributes.bytes(OFFICER_KEY).is_none() && TokenDirectory::new(path).store().exists() {
             return Err(TokenError::CreatedByStrongroom(path.to_owned()));
         }
@@ -299,8 +306,9 @@ fn read_generation(token_directory: &Path) -> Result<Option<Blob>, TokenError> {
 }
 
 fn read_object(file: &Path) -> Result<Option<Attributes>, TokenError> {
-    // SoftHSM locks an object's `.lock` file while it changes several attributes, so we hold a shared lock
-    // during the read. Other errors are ignored, because SoftHSM can read the object without the lock file.
+    // SoftHSM locks an object's `.lock` file while it changes several attributes. Hold a shared lock on that
+    // file during the read, so as not to see a half-finished change. Errors other than a held lock are
+    // ignored, because SoftHSM can also read the object without the lock file.
     let lock = files::open_if_exists(&file.with_extension("lock"));
     if let Err(error @ TokenError::InUse(_)) = lock {
         return Err(error);
@@ -338,7 +346,7 @@ fn decrypt_value(key: &TokenKey, attribute: A, value: &Value) -> Result<Value, F
 /// Returns whether a byte string in a private object is encrypted. SoftHSM stores empty values and most dates
 /// in plaintext.
 fn is_encrypted(attribute: A, value: &Blob) -> bool {
-    let is_plain_date = attribute.shape() == Some(Shape::Date) && value.len() == 8;
+    let is_plain_date = attribute.shape() == Some(Shape::Date) && value.len() == PLAIN_DATE_LEN;
     !value.is_empty() && !is_plain_date
 }
 

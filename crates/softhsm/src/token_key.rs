@@ -1,7 +1,7 @@
-//! Decrypts what SoftHSM encrypts. Each PIN encrypts a copy of the token key, and the token key encrypts the
-//! attribute values of private objects.
+//! Decrypts SoftHSM's token key, and the attribute values of private objects, which that key encrypts.
 //!
-//! Both use AES-256 in CBC mode with padding, and store a random IV before the ciphertext.
+//! Each PIN encrypts its own copy of the token key. The copies and the attribute values both use AES-256 in
+//! CBC mode with padding, and store a random IV before the ciphertext.
 
 use strongroom_crypto::aes;
 use strongroom_crypto::digest::digest;
@@ -11,7 +11,7 @@ use strongroom_model::{Blob, Hash, MechanismType, Params};
 pub(crate) const TOKEN_KEY_LEN: usize = 32;
 const SALT_LEN: usize = 8;
 const BLOCK_LEN: usize = 16;
-/// The length of a [`SealedKey`]: a salt, an IV, and three blocks of ciphertext.
+/// The length of a [`SealedKey`]: a salt, an IV, and three blocks for [`MAGIC`], the key and the padding.
 const SEALED_KEY_LEN: usize = SALT_LEN + BLOCK_LEN + 3 * BLOCK_LEN;
 /// The minimum number of hash rounds that derive a key from a PIN. The salt's last byte adds up to 255 more.
 const MIN_ROUNDS: usize = 1500;

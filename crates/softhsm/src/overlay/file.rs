@@ -1,4 +1,7 @@
-//! Stores the records of an overlay in `strongroom.changes`, a log of commits in the token's directory.
+//! Stores the *overlay*, which holds Strongroom's changes to a token that SoftHSM wrote.
+//!
+//! The overlay is a map of keys to records. Its file, `strongroom.changes` in the token's directory, is an
+//! append-only log of commits, so a replaced record stays in the file until the log is compacted.
 //!
 //! The file exists only while the overlay has changes. The daemons of several users can write the same file,
 //! so each commit locks the token's directory and checks that the file is unchanged.
@@ -17,7 +20,8 @@ use strongroom_store::{FileStore, Revision, Store, StoreError, Write};
 const MAX_LOCK_ATTEMPTS: usize = 1000;
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(2);
 
-/// The key of the record that holds the fingerprint that SoftHSM's token had at the overlay's last change.
+/// The key of the fingerprint record, which holds a hash of SoftHSM's token as it was at the overlay's last
+/// change.
 pub(super) const FINGERPRINT_KEY: &[u8] = b"b";
 /// The first byte of the key of a record with an SO PIN.
 pub(super) const OFFICER_PIN_PREFIX: u8 = b's';
@@ -33,7 +37,7 @@ pub(super) struct OverlayFile {
     pub(super) records: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The records that exist only in memory until the next commit writes them.
     staged: Vec<Write>,
-    /// Whether the log still contains a PIN record that has been replaced or deleted.
+    /// Whether the log still contains a *retired* PIN record, which is one that has been replaced or deleted.
     pub(super) has_retired_pins: bool,
     /// The error of the last attempt to remove retired PIN records from the log, if the attempt failed.
     pub(super) compaction_error: Option<io::Error>,
@@ -81,7 +85,8 @@ impl OverlayFile {
         }
     }
 
-    /// Atomically stores the staged records and `writes`. Deletes the file if no changes are left.
+    /// Atomically stores the staged records and `writes`. Deletes the file if the overlay then has no
+    /// changes.
     pub(super) fn commit(&mut self, writes: Vec<Write>) -> Result<(), StoreError> {
         if !self.directory.has_token() {
             return Err(StoreError::Replaced);
@@ -105,7 +110,8 @@ impl OverlayFile {
         self.staged.clear();
         self.apply_in_memory(writes);
 
-        // A retired PIN can decrypt its old record for as long as the log contains that record.
+        // Compact the log to remove retired PIN records. Until then, an old PIN can still decrypt the keys in
+        // its record. A failure doesn't fail the commit, and the next commit tries again.
         if self.has_retired_pins {
             self.compaction_error = self.store.as_ref().and_then(|(store, _)| store.compact().err());
             self.has_retired_pins = self.compaction_error.is_some();
@@ -127,6 +133,7 @@ impl OverlayFile {
 
     /// Returns whether any record other than the fingerprint would exist after `writes`.
     fn has_changes_after(&self, writes: &[Write]) -> bool {
+        // For each written key, whether its last write is a deletion.
         let is_deleted: BTreeMap<_, _> =
             writes.iter().map(|write| (&write.key, write.value.is_none())).collect();
 
@@ -140,7 +147,8 @@ impl OverlayFile {
             Some(open_store) => open_store,
             None => {
                 self.directory.add_file(path, FileStore::EMPTY).map_err(|error| write_error(path, error))?;
-                self.store.insert((FileStore::open(path)?, 0))
+                let empty_revision = 0;
+                self.store.insert((FileStore::open(path)?, empty_revision))
             }
         };
 
@@ -156,7 +164,7 @@ impl OverlayFile {
                 None => self.records.remove(&key),
             };
 
-            // An empty PIN record only says that the role has no PIN, so it's harmless in the log.
+            // An empty PIN record holds no keys, so it can stay in the log and doesn't count as retired.
             if is_pin && previous.is_some_and(|record| !record.is_empty()) {
                 self.has_retired_pins = true;
             }

@@ -1,8 +1,9 @@
-//! Verifies and changes the PINs of a token that has an overlay.
+//! Verifies and changes the PINs of a token that SoftHSM wrote. Changed PINs are saved in the token's
+//! overlay, the separate file with Strongroom's changes.
 //!
-//! A role uses the PIN in SoftHSM's files unless the overlay has a PIN record for that role. A PIN is
-//! *retired* once it has been replaced. Its record is then removed, so that the old PIN can't decrypt the
-//! keys.
+//! A role (the SO or the user) uses the PIN in SoftHSM's files unless the overlay has a PIN record for that
+//! role. A PIN is *retired* once it has been replaced. Its record is then removed, so that the old PIN can't
+//! decrypt the keys. While a record is *tentative*, both its PIN and SoftHSM's PIN are valid.
 
 use std::io;
 
@@ -18,14 +19,16 @@ enum PinState {
     Unchanged,
     /// The role has no PIN, because its record is empty or can't be decoded.
     Removed,
-    /// The role has a PIN that was set in SoftHSM mode.
+    /// The role's PIN was set through Strongroom.
     Replaced(Pin),
 }
 
 impl Overlay {
-    /// Returns a role's login epoch, a number that changes with its PIN, or `None` if the role has no PIN.
+    /// Returns a role's login epoch, or `None` if the role has no PIN. The epoch changes with the PIN, which
+    /// ends the logins that used the old PIN.
     pub fn epoch(&self, role: Role) -> Option<u64> {
         match self.pin_state(role) {
+            // SoftHSM has no epochs, so use a hash of the encrypted token key, which changes with the PIN.
             PinState::Unchanged => self.token.sealed_key(role).map(|key| ObjectId::from_content(&[&key.0]).0),
             PinState::Removed => None,
             PinState::Replaced(pin) => Some(pin.epoch),
@@ -33,6 +36,8 @@ impl Overlay {
     }
 
     /// Decrypts the token's keys with a role's PIN. Returns `None` if the PIN is wrong.
+    ///
+    /// If the role's PIN record is tentative, a successful call also saves which of the two PINs was used.
     pub fn unlock(&mut self, role: Role, pin: &[u8]) -> Option<Keys> {
         match self.pin_state(role) {
             PinState::Unchanged => self.unlock_with_softhsm_pin(role, pin),
@@ -51,40 +56,43 @@ impl Overlay {
             return Pin::seal(keys, hash, epoch);
         }
 
-        // SoftHSM's files have no user PIN, so no later change to them could make this record undecryptable.
-        // The record therefore omits SoftHSM's token key. The key isn't needed, because a token without a
-        // user PIN has no private objects.
+        // A PIN record is normally sealed under a value that SoftHSM overwrites when it changes the PIN,
+        // which revokes the record. SoftHSM's files have no user PIN here, so the record could never be
+        // revoked, and therefore must not contain SoftHSM's token key. That key isn't needed, because a token
+        // without a user PIN has no private objects.
         Pin::seal(&keys.without_token_key(), hash, epoch)
     }
 
-    /// Removes the records of retired PINs, and seals the plain PIN records of overlay format 1.
+    /// Removes the records of retired PINs. Also seals the PIN records that format 1 of the overlay stored
+    /// unsealed.
     ///
     /// Does nothing if the token is read-only.
     pub fn remove_retired_pins(&mut self) {
         let mut writes = Vec::new();
         for (key, record) in self.file.records.iter().filter(|(key, _)| is_pin_key(key)) {
-            if let Some(role) = ROLES.into_iter().find(|role| self.pin_key(*role) == *key) {
+            // A record that belongs to a role's current PIN is kept, and sealed if it's still in format 1.
+            if let Some(role) = ROLES.into_iter().find(|role| self.pin_record_key(*role) == *key) {
                 if let Some(pin) = pins::decode_format_1(record) {
                     writes.push(self.pin_write(role, Some(&pin)));
                 }
                 continue;
             }
 
-            // The record is outdated, because its key matches neither role's current PIN in SoftHSM's files.
-            // A record with a generated key must stay, because that key exists nowhere else.
+            // SoftHSM has changed the PIN since this record was written, so delete the record. The exception
+            // is a record with a generated overlay key, because that key exists nowhere else.
             if !pins::has_generated_key(record) {
                 writes.push(Write { key: key.clone(), value: None });
             }
         }
 
         if !writes.is_empty() || self.file.has_retired_pins {
-            // If the token is read-only, the commit fails, and a later login tries again.
+            // The error is ignored. If the token is read-only, for example, a later login tries again.
             let _ = self.file.commit(writes);
         }
     }
 
-    /// Returns whether a replaced PIN can still decrypt a record in the overlay's file, or could do so after
-    /// SoftHSM changes a PIN.
+    /// Returns whether the overlay's file still has a record that a replaced PIN can decrypt. Unsealed
+    /// records of format 1 count too, because they would stay decryptable after SoftHSM changes the PIN.
     pub fn keeps_retired_pins(&self) -> bool {
         if self.file.has_retired_pins {
             return true;
@@ -111,12 +119,13 @@ impl Overlay {
     /// Returns the write that sets a role's PIN, or that leaves the role without a PIN if `pin` is `None`.
     pub(super) fn pin_write(&self, role: Role, pin: Option<&Pin>) -> Write {
         let record = pin.map(|pin| pin.encode(self.token.sealed_key(role)));
-        Write { key: self.pin_key(role), value: Some(record.unwrap_or_default()) }
+        Write { key: self.pin_record_key(role), value: Some(record.unwrap_or_default()) }
     }
 
     fn unlock_with_softhsm_pin(&self, role: Role, pin: &[u8]) -> Option<Keys> {
-        // The module puts a zero byte on each side of a PIN that nodes would otherwise trim, such as a PIN
-        // that ends with a newline (`crates/client/src/pin.rs`). SoftHSM's key needs the original PIN.
+        // Nodes trim line endings from PINs. To protect a PIN such as one that ends with a newline, the
+        // PKCS#11 module wraps it in zero bytes (`crates/client/src/pin.rs`). Remove those, because SoftHSM's
+        // key was derived from the original PIN.
         let original_pin = if let [0, inner @ .., 0] = pin { inner } else { pin };
 
         let token_key = self.token.sealed_key(role)?.open(original_pin)?;
@@ -127,8 +136,10 @@ impl Overlay {
     /// matches `pin` becomes the role's only PIN.
     fn resolve_tentative_pin(&mut self, role: Role, mut record: Pin, pin: &[u8]) -> Option<Keys> {
         let (keys, write) = match self.unlock_with_softhsm_pin(role, pin) {
+            // SoftHSM's PIN can win only if its keys decrypt the overlay's objects, which would otherwise be
+            // lost.
             Some(keys) if self.is_readable_with(&keys) => {
-                (keys, Write { key: self.pin_key(role), value: None })
+                (keys, Write { key: self.pin_record_key(role), value: None })
             }
             _ => {
                 record.is_tentative = false;
@@ -136,13 +147,15 @@ impl Overlay {
             }
         };
 
-        // If the token is read-only, the commit fails, and both PINs stay valid.
+        // The error is ignored, so that a login to a read-only token succeeds. Both PINs then stay valid.
         let _ = self.file.commit(vec![write]);
         Some(keys)
     }
 
     fn pin_state(&self, role: Role) -> PinState {
-        let Some(record) = self.file.records.get(&self.pin_key(role)) else { return PinState::Unchanged };
+        let Some(record) = self.file.records.get(&self.pin_record_key(role)) else {
+            return PinState::Unchanged;
+        };
 
         match Pin::decode(record, self.token.sealed_key(role)) {
             Some(pin) => PinState::Replaced(pin),
@@ -152,7 +165,7 @@ impl Overlay {
 
     /// Returns the key of a role's PIN record. The key contains a hash of SoftHSM's encrypted token key, so
     /// the record stops applying as soon as SoftHSM changes the role's PIN.
-    fn pin_key(&self, role: Role) -> Vec<u8> {
+    fn pin_record_key(&self, role: Role) -> Vec<u8> {
         let prefix = if role == Role::Admin { OFFICER_PIN_PREFIX } else { USER_PIN_PREFIX };
         let sealed_key_hash = ObjectId::from_content(&[self.token.sealed_key_bytes(role)]);
         [&[prefix], self.token.serial().as_bytes(), &sealed_key_hash.0.to_be_bytes()].concat()

@@ -1,5 +1,5 @@
-//! Layers the changes that programs make in SoftHSM mode over a token that SoftHSM wrote, without modifying
-//! SoftHSM's files.
+//! Layers changes over a token that SoftHSM wrote, without modifying SoftHSM's files. The changes are those
+//! that programs make in SoftHSM mode, where Strongroom's PKCS#11 module replaces SoftHSM's library.
 //!
 //! Each record of the overlay identifies the object or PIN that it replaces by a hash of the content. If
 //! SoftHSM later changes the same object or PIN, the hash no longer matches: SoftHSM's new version becomes
@@ -26,10 +26,15 @@ use crate::token::{Token, decrypt_object, is_private};
 
 const ROLES: [Role; 2] = [Role::Admin, Role::CryptoUser];
 
-// The first byte of an object's record says whether the attributes are plain or sealed. An empty record is a
-// tombstone, which hides one of SoftHSM's objects.
+// An object's record consists of one of these two bytes, the version of the record format, and the plain or
+// sealed attributes. An empty record is a tombstone, which hides one of SoftHSM's objects.
 const PUBLIC_OBJECT: u8 = 1;
 const PRIVATE_OBJECT: u8 = 2;
+
+/// The first byte of the key of an object's record.
+const OBJECT_PREFIX: &[u8] = b"o";
+/// The bit of an [`ObjectId`] that marks it as a hash.
+const HASH_BIT: u64 = 1 << 63;
 
 /// The label from which the key that seals the overlay's private objects is derived.
 const OBJECT_KEY_LABEL: &str = "objects";
@@ -37,7 +42,7 @@ const OBJECT_KEY_LABEL: &str = "objects";
 /// A token that SoftHSM wrote, together with the changes that were made to it in SoftHSM mode.
 pub struct Overlay {
     token: Token,
-    /// The name of each of SoftHSM's objects in `token`.
+    /// The name of each of SoftHSM's objects: its file name, or its ID in the database.
     names: BTreeMap<ObjectId, String>,
     /// A hash of the objects and PINs in `token`.
     fingerprint: Vec<u8>,
@@ -46,8 +51,8 @@ pub struct Overlay {
 
 /// The ID of an object in an overlay.
 ///
-/// An object that a node has created uses its handle as its ID. Any other object uses a hash, whose highest
-/// bit is set to distinguish it from a handle.
+/// An object that was created in SoftHSM mode uses its PKCS#11 handle as its ID. Any other object uses a
+/// hash, whose highest bit is set to distinguish it from a handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectId(pub u64);
 
@@ -61,7 +66,8 @@ pub enum Edit {
     SetPin(Role, Option<Pin>),
 }
 
-/// A list of objects with their attributes. The attributes are `None` if the object can't be decrypted.
+/// A list of objects with their attributes. The attributes are `None` if the object can't be decrypted or
+/// decoded.
 pub type Listing = Vec<(ObjectId, Option<Attributes>)>;
 
 /// The number of differences between a token with its overlay and the token that SoftHSM sees.
@@ -81,12 +87,12 @@ impl ObjectId {
     /// Derives an ID from the SHA-256 hash of the concatenated `parts`.
     pub fn from_content(parts: &[&[u8]]) -> Self {
         let hash = digest(Hash::Sha256, parts);
-        Self(u64::from_be_bytes(*hash.first_chunk().expect("SHA-256 is longer")) | (1 << 63))
+        Self(u64::from_be_bytes(*hash.first_chunk().expect("SHA-256 is longer")) | HASH_BIT)
     }
 
     /// Returns whether the ID is a hash from [`Self::from_content`] rather than a handle.
     pub const fn is_hash(self) -> bool {
-        self.0 >> 63 == 1
+        self.0 & HASH_BIT != 0
     }
 }
 
@@ -177,7 +183,8 @@ impl Overlay {
         self.file.commit(writes)
     }
 
-    /// Applies edits that are older than the overlay, so an existing record for the same object or PIN wins.
+    /// Applies edits that predate the overlay's records. An edit is skipped if a record for the same object
+    /// or PIN exists, because that record is newer.
     ///
     /// The edits take effect in memory, and the next commit writes them.
     pub fn stage_if_absent(&mut self, edits: Vec<Edit>) {
@@ -198,6 +205,7 @@ impl Overlay {
                 (false, false) => summary.new += 1,
                 (true, false) => summary.changed += 1,
                 (true, true) => summary.deleted += 1,
+                // The tombstone's object no longer exists in SoftHSM's files, so there is no difference.
                 (false, true) => {}
             }
         }
@@ -215,10 +223,11 @@ impl Overlay {
         stored_fingerprint.is_some_and(|stored| *stored != self.fingerprint) || self.was_restored()
     }
 
-    /// Returns whether a file whose content the overlay overrides was restored from a backup.
+    /// Returns whether the user has restored one of SoftHSM's files from a backup, although the overlay
+    /// overrides that file's content.
     ///
-    /// A restored file has the same content as before. Only its timestamps show that the user meant to undo a
-    /// change.
+    /// The overlay never modified the file, so restoring it doesn't change its content or the fingerprint.
+    /// Only the file's timestamps show that the user meant to undo a change.
     fn was_restored(&self) -> bool {
         let overridden_objects: Vec<&str> =
             self.object_records().filter_map(|(id, _)| self.name(id)).collect();
@@ -231,7 +240,7 @@ impl Overlay {
             return true;
         }
 
-        // A database holds both the PINs and the objects.
+        // With the database backend, a single file holds both the PINs and the objects.
         (overrides_pin || !overridden_objects.is_empty()) && self.is_restored_copy(database::FILE)
     }
 
@@ -242,9 +251,10 @@ impl Overlay {
         file.changed > overlay.changed
     }
 
-    /// Returns whether a file that SoftHSM rewrites at each login was replaced with an older copy.
+    /// Returns whether one of SoftHSM's files was replaced with an older copy. This test is for the files
+    /// that SoftHSM rewrites at each login.
     ///
-    /// A new change time alone proves nothing for such a file. But `cp -a` and `tar` also set the
+    /// For such a file, a new change time alone proves nothing. But `cp -a` and `tar` also set the
     /// modification time back, which SoftHSM never does.
     fn is_restored_copy(&self, file_name: &str) -> bool {
         let file_modified = modification_time(&self.token.path().join(file_name));
@@ -279,7 +289,8 @@ impl Overlay {
                 let record = encode_object(&key, attributes, keys.as_ref());
                 Write { key, value: Some(record) }
             }
-            // An object with a hash as its ID is stored outside the overlay, so a tombstone must hide it.
+            // An object with a hash as its ID also exists outside the overlay, so a tombstone must hide it.
+            // For any other object, removing its record is enough.
             Edit::Delete(id) if id.is_hash() => Write { key: self.record_key(id), value: Some(Vec::new()) },
             Edit::Delete(id) => Write { key: self.record_key(id), value: None },
             Edit::SetPin(role, pin) => self.pin_write(role, pin.as_ref()),
@@ -303,11 +314,12 @@ impl Overlay {
     /// Returns the key of an object's record. The key contains the token's serial number, so a different
     /// token that is copied into the same directory doesn't inherit the overlay's objects.
     fn record_key(&self, id: ObjectId) -> Vec<u8> {
-        [b"o", self.token.serial().as_bytes(), &id.0.to_be_bytes()].concat()
+        [OBJECT_PREFIX, self.token.serial().as_bytes(), &id.0.to_be_bytes()].concat()
     }
 }
 
-/// Encodes the record of an object. A private object is sealed, and bound to `record_key`.
+/// Encodes the record of an object. A private object is encrypted, and authenticated together with
+/// `record_key`, so that it can't be moved to another ID.
 fn encode_object(record_key: &[u8], attributes: Attributes, keys: Option<&Keys>) -> Vec<u8> {
     let needs_sealing = is_private(&attributes);
     let plain = write(&v2::KeyMaterial(attributes));

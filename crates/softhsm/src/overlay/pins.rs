@@ -1,8 +1,12 @@
-//! The keys that a login decrypts, and the overlay's records for PINs that were set in SoftHSM mode.
+//! The keys that a login decrypts, and the records for PINs that were set in SoftHSM mode. The records are
+//! part of the *overlay*, the file with Strongroom's changes to a token that SoftHSM wrote.
 //!
-//! A plain PIN record consists of the tentative flag (0 or 1), the epoch, the parameters of the password
-//! hash, a zero byte, and the keys, encrypted with the PIN. Most records are sealed once more; see
-//! [`Pin::encode`].
+//! Two keys are involved. SoftHSM's *token key* encrypts SoftHSM's private objects, and the *overlay key*
+//! encrypts the overlay's private objects. The overlay key is normally derived from the token key.
+//!
+//! A plain PIN record consists of the tentative flag (one byte, 0 or 1), the login epoch (8 bytes,
+//! little-endian), the parameters of the password hash, a zero byte, and the keys, encrypted with the PIN.
+//! Most records are then sealed (encrypted and authenticated) as a whole; see [`Pin::encode`].
 
 use strongroom_crypto::digest::digest;
 use strongroom_crypto::password;
@@ -15,25 +19,30 @@ use crate::token_key::{SealedKey, TOKEN_KEY_LEN, TokenKey, derive_key};
 const OVERLAY_KEY_LEN: usize = 32;
 /// The first byte of a PIN record that is sealed as a whole. A plain record starts with 0 or 1.
 const SEALED_RECORD: u8 = 2;
+/// The length of the tentative flag and the epoch at the start of a plain record.
+const RECORD_HEADER_LEN: usize = 1 + size_of::<u64>();
+/// Keys and PIN records are sealed without additional authenticated data.
+const NO_AAD: &[u8] = &[];
 
-/// The keys that a correct PIN decrypts: the overlay key, which protects the overlay's private objects, and
-/// usually SoftHSM's token key.
+/// The keys that a correct PIN decrypts: the overlay key, and usually SoftHSM's token key.
 #[derive(Clone, Debug)]
 pub struct Keys {
     /// The overlay key, followed by SoftHSM's token key if that is known.
     bytes: Blob,
-    /// Whether the overlay key is derived from SoftHSM's token key. A generated overlay key exists only in
-    /// PIN records.
+    /// Whether the overlay key is derived from SoftHSM's token key. Otherwise it was generated at random, and
+    /// exists only in PIN records.
     is_derived: bool,
 }
 
-/// A PIN that replaces SoftHSM's PIN for a role. It's stored only as the [`Keys`] that it encrypts.
+/// A PIN that replaces SoftHSM's PIN for a role. The PIN itself isn't stored, only the [`Keys`] that it
+/// encrypts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pin {
-    /// The user's login epoch, which tickets contain.
+    /// The role's login epoch, a number that changes with the PIN, so that earlier logins become invalid.
     pub(super) epoch: u64,
-    /// Whether SoftHSM's PIN stays valid as well. This is set for a PIN that was migrated from an unprotected
-    /// copy of the token (commit a2c6157c), because SoftHSM's PIN may be newer than the copy.
+    /// Whether SoftHSM's PIN stays valid as well. This is set for a PIN that was migrated from the copy of a
+    /// token that an earlier version of Strongroom made (commit a2c6157c), because SoftHSM's PIN may be newer
+    /// than the copy.
     pub(super) is_tentative: bool,
     /// Whether the overlay key in `sealed_keys` is derived from SoftHSM's token key rather than generated.
     has_derived_keys: bool,
@@ -77,15 +86,15 @@ impl Keys {
 impl Pin {
     /// Encrypts `keys` for a PIN. Returns `None` if `hash` is malformed.
     ///
-    /// The PIN is identified by its password hash, because a cluster knows nothing else about it. The hash
-    /// decrypts the keys, so only its salt and cost are stored.
+    /// The keys are encrypted with the PIN's password hash, because the daemon keeps only that hash and not
+    /// the PIN. Anyone with the hash can decrypt the keys, so the record stores only its salt and cost.
     pub(super) fn seal(keys: &Keys, hash: &str, epoch: u64) -> Option<Self> {
         Some(Self {
             epoch,
             is_tentative: false,
             has_derived_keys: keys.is_derived,
             parameters: password::without_output(hash)?,
-            sealed_keys: key_from_hash(hash).seal(&[], &keys.bytes),
+            sealed_keys: key_from_hash(hash).seal(NO_AAD, &keys.bytes),
         })
     }
 
@@ -98,7 +107,7 @@ impl Pin {
     /// Decrypts the keys. Returns `None` if `pin` is wrong.
     pub(super) fn open(&self, pin: &[u8]) -> Option<Keys> {
         let hash = password::recompute(password::normalize(pin), &self.parameters)?;
-        let bytes = key_from_hash(&hash).open(&[], &self.sealed_keys).ok()?;
+        let bytes = key_from_hash(&hash).open(NO_AAD, &self.sealed_keys).ok()?;
 
         if ![OVERLAY_KEY_LEN, OVERLAY_KEY_LEN + TOKEN_KEY_LEN].contains(&bytes.len()) {
             return None;
@@ -120,19 +129,21 @@ impl Pin {
         if !self.has_derived_keys {
             return plain;
         }
-        [&[SEALED_RECORD][..], &record_sealing_key(softhsm_key).seal(&[], &plain)].concat()
+        [&[SEALED_RECORD][..], &record_sealing_key(softhsm_key).seal(NO_AAD, &plain)].concat()
     }
 
     /// Decodes a record. Returns `None` if it's empty, malformed, or sealed under a different `softhsm_key`.
     pub(super) fn decode(record: &[u8], softhsm_key: Option<&SealedKey>) -> Option<Self> {
         let [SEALED_RECORD, sealed @ ..] = record else { return Self::decode_plain(record) };
 
-        let plain = record_sealing_key(softhsm_key).open(&[], sealed).ok()?;
+        let plain = record_sealing_key(softhsm_key).open(NO_AAD, sealed).ok()?;
+        // Only records with a derived overlay key are sealed.
         Some(Self { has_derived_keys: true, ..Self::decode_plain(&plain)? })
     }
 
     fn decode_plain(record: &[u8]) -> Option<Self> {
-        let ([is_tentative @ (0 | 1), epoch @ ..], rest) = record.split_first_chunk::<9>()? else {
+        let ([is_tentative @ (0 | 1), epoch @ ..], rest) = record.split_first_chunk::<RECORD_HEADER_LEN>()?
+        else {
             return None;
         };
 
@@ -143,7 +154,7 @@ impl Pin {
         Some(Self {
             epoch: u64::from_le_bytes(*epoch),
             is_tentative: *is_tentative != 0,
-            // If the record also contains SoftHSM's token key, the overlay key was derived from that key.
+            // A longer value also contains SoftHSM's token key, from which the overlay key was then derived.
             has_derived_keys: sealed_keys.len() > OVERLAY_KEY_LEN + SealingKey::OVERHEAD,
             parameters,
             sealed_keys,
@@ -166,17 +177,18 @@ pub(super) fn decode_format_1(record: &[u8]) -> Option<Pin> {
 fn record_sealing_key(softhsm_key: Option<&SealedKey>) -> SealingKey {
     let input = softhsm_key.map_or(&[][..], |key| &key.0);
 
-    // The prefix separates this hash from the plain SHA-256 hash of the same input, which isn't secret:
-    // the record's lookup key contains a part of that hash.
+    // The prefix makes this hash differ from the plain SHA-256 hash of the same input. The plain hash can't
+    // serve as a secret, because a part of it is stored in the record's lookup key.
     sealing_key(&digest(Hash::Sha256, &[b"strongroom PIN record\0", input]))
 }
 
 /// Derives the key that encrypts the [`Keys`] from a PIN's password hash.
 ///
-/// The cluster of a token uses a fast password hash. SoftHSM's key derivation is applied on top, so guessing
-/// the PIN from this record costs at least as much as guessing it from SoftHSM's files.
+/// In SoftHSM mode, the password hash is fast, which makes guessing cheap. SoftHSM's key derivation is
+/// applied on top, so that guessing the PIN from this record costs at least as much as guessing it from
+/// SoftHSM's files.
 fn key_from_hash(hash: &str) -> SealingKey {
-    // The salt 255 selects SoftHSM's maximum number of rounds.
+    // The salt's last byte adds to the number of rounds, so 255 selects SoftHSM's maximum.
     sealing_key(&derive_key(hash.as_bytes(), &[u8::MAX]))
 }
 

@@ -1,5 +1,7 @@
-//! Compares an entry with the token objects that have the entry's label, to find out which objects are still
-//! missing. A seed never replaces an existing key, so a mismatch is a conflict.
+//! Compares an entry of a seed file (a declared key or certificate) with the token objects that have the
+//! entry's label, to find out which objects are still missing.
+//!
+//! Loading a seed file never replaces an existing key, so an object that doesn't match is a conflict.
 
 use strongroom_crypto::x509::Certificate;
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, ObjectInfo, Profile};
@@ -24,15 +26,18 @@ pub struct StoredObject {
 pub struct Comparison {
     /// The entry's objects that already exist on the token.
     pub present: Vec<StoredObject>,
-    /// A self-signed certificate whose generated key is lost, because the command was killed after it stored
-    /// the certificate and before it stored the key.
+    /// A self-signed certificate whose generated key is lost, because an earlier load was killed between
+    /// storing the certificate and storing the key. The caller must delete it before it creates the entry's
+    /// objects.
     pub orphan: Option<StoredObject>,
-    /// The names of the flags whose value on the token differs from the entry's value.
+    /// The names of the flags (boolean attributes such as `sign`) whose value on the token differs from the
+    /// entry's value.
     pub different_flags: Vec<&'static str>,
 }
 
 impl StoredObject {
-    /// Returns the attributes that [`Entry::compare`] needs from an object of a class. None is secret.
+    /// Returns the attributes that [`Entry::compare`] needs from an object of `class`. None of them is
+    /// secret.
     pub fn compared_attributes(class: ObjectClass) -> Vec<A> {
         let identity: &[A] = match class {
             ObjectClass::Certificate => &[A::ID, A::VALUE],
@@ -56,9 +61,19 @@ impl StoredObject {
 }
 
 impl Comparison {
-    /// Returns the entry's object of a class, if the token has that object.
+    /// Returns the entry's object of `class`, if the token has that object.
     pub fn get(&self, class: ObjectClass) -> Option<&StoredObject> {
         self.present.iter().find(|object| object.info.class == class)
+    }
+
+    /// Moves a certificate whose generated key is missing from `present` to `orphan`.
+    fn detach_orphan(&mut self) {
+        let has_certificate = self.get(ObjectClass::Certificate).is_some();
+        let has_private_key = self.get(ObjectClass::PrivateKey).is_some();
+        if has_certificate && !has_private_key {
+            // The certificate is the last object, because `Entry::classes` lists it last.
+            self.orphan = self.present.pop();
+        }
     }
 }
 
@@ -83,7 +98,8 @@ impl Entry {
     pub fn compare(&self, stored: &[StoredObject], profile: Profile) -> Result<Comparison, ConflictError> {
         let mut comparison = Comparison::default();
         for class in self.classes() {
-            if let Some(object) = self.find_match(class, stored, comparison.present.first())? {
+            let sibling = comparison.present.first();
+            if let Some(object) = self.find_match(class, stored, sibling)? {
                 comparison.present.push(object.clone());
             }
         }
@@ -92,7 +108,8 @@ impl Entry {
             return Err(ConflictError::DifferentClass);
         }
         if matches!(self.key, Some(KeySource::Generated(_))) {
-            self.check_resumable(&mut comparison)?;
+            self.check_resumable(&comparison)?;
+            comparison.detach_orphan();
         }
 
         for (name, attribute, _) in FLAGS {
@@ -103,8 +120,8 @@ impl Entry {
         Ok(comparison)
     }
 
-    /// Returns the stored object of a class that matches the entry, or `None` if the class has no objects.
-    /// Fails if the class has objects, but none of them matches.
+    /// Returns the stored object of `class` that matches the entry, or `None` if no stored object has that
+    /// class. If there are such objects but none of them matches, fails with the conflict of the last one.
     fn find_match<'a>(
         &self,
         class: ObjectClass,
@@ -177,19 +194,20 @@ impl Entry {
         }
     }
 
-    /// Returns whether the entry sets a boolean attribute to a different value than a stored object has.
+    /// Returns whether the entry's value for a boolean attribute differs from the stored object's value. An
+    /// attribute that the object doesn't have counts as false.
     fn flag_differs(&self, object: &StoredObject, attribute: A, profile: Profile) -> bool {
         let expected = self.flag_attributes(object.info.class, profile).bool(attribute);
         let actual = object.attributes.bool(attribute).unwrap_or_default();
         expected.is_some_and(|expected| expected != actual)
     }
 
-    /// Checks that the missing objects of an entry with a generated key can still be created, and marks a
-    /// certificate without its key as an orphan.
+    /// Checks that the missing objects of an entry with a generated key can still be created.
     ///
-    /// The objects are created in the order certificate, private key, public key. Only the public key can be
-    /// reconstructed from the other objects.
-    fn check_resumable(&self, comparison: &mut Comparison) -> Result<(), ConflictError> {
+    /// The objects are created in the order certificate, private key, public key. After an interrupted load,
+    /// a lone certificate can be discarded, and a missing public key can be derived from the private key. Any
+    /// other gap is a conflict.
+    fn check_resumable(&self, comparison: &Comparison) -> Result<(), ConflictError> {
         let has_certificate = comparison.get(ObjectClass::Certificate).is_some();
         let has_private_key = comparison.get(ObjectClass::PrivateKey).is_some();
         let has_public_key = comparison.get(ObjectClass::PublicKey).is_some();
@@ -199,10 +217,6 @@ impl Entry {
         }
         if has_private_key && !has_certificate && self.self_signed.is_some() {
             return Err(ConflictError::NoCertificate);
-        }
-
-        if has_certificate && !has_private_key {
-            comparison.orphan = comparison.present.pop();
         }
         Ok(())
     }

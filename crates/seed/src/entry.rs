@@ -1,5 +1,7 @@
-//! Validates one entry of a seed file, and loads its files. An entry is a key, a certificate, or both, under
-//! one label.
+//! Validates one entry of a seed file, and loads the files that it names.
+//!
+//! A seed file declares the keys that a test needs. Each entry is a key, a certificate, or both, under one
+//! label.
 
 use std::path::{Path, PathBuf};
 
@@ -58,9 +60,11 @@ pub struct Entry {
     pub certificate: Option<Certificate>,
     /// The remaining certificates, starting with the issuer of the leaf certificate.
     pub issuers: Vec<Certificate>,
-    /// The subject of a self-signed certificate that is issued when the entry's objects are created.
+    /// The subject of the self-signed certificate to issue when the entry's objects are created.
     pub(crate) self_signed: Option<String>,
+    /// Whether the private key is imported without creating an object for its public key.
     omits_public_key: bool,
+    /// The values that the entry sets for attributes in [`FLAGS`].
     pub(crate) flags: Attributes,
 }
 
@@ -143,6 +147,7 @@ impl Entry {
             || matches!(&self.key, Some(KeySource::Generated(spec)) if !spec.key_type.is_secret())
     }
 
+    /// Returns the type of the entry's key, or `None` if the entry consists only of certificates.
     pub(crate) fn key_type(&self) -> Option<KeyType> {
         self.key.as_ref().map(|key| match key {
             KeySource::Imported(material) => material.key_type,
@@ -150,7 +155,8 @@ impl Entry {
         })
     }
 
-    /// Splits `certificates` into the leaf and its issuers, and sorts the issuers as TLS requires.
+    /// Sets the entry's leaf certificate and its issuers from `certificates`. The issuers are sorted as TLS
+    /// requires, so that each one has issued the previous certificate.
     fn set_chain(
         &mut self,
         mut certificates: Vec<Certificate>,
@@ -207,7 +213,7 @@ impl Entry {
     }
 }
 
-/// Returns all private and public keys in an entry's files, and the certificates without duplicates.
+/// Returns all private and public keys in an entry's files, and all distinct certificates.
 fn read_key_files(
     declared: &Declaration,
     read_file: &mut ReadFile<'_>,
@@ -244,6 +250,7 @@ fn select_key(keys: Vec<KeyMaterial>, spec: Option<&KeySpec>) -> Result<Option<K
         return Err(EntryError::DifferentKeys);
     }
 
+    // `false` sorts before `true`, so a private key wins.
     let key = keys.into_iter().min_by_key(|key| key.class != ObjectClass::PrivateKey);
     if let Some(spec) = spec
         && !key.as_ref().is_some_and(|key| spec.matches(key.key_type, key.key.size(), &key.attributes))
@@ -294,8 +301,8 @@ fn read_secret_key(
 
 /// Reads one of an entry's files.
 ///
-/// The error for a missing file contains the path. If the user has pasted a key where the path belongs, that
-/// error would print the key, so it's replaced with an error without the path.
+/// A read error normally quotes the path. If the user has pasted a key where the path belongs, that would
+/// print the key, so the error is replaced with one that omits the path.
 fn read_entry_file(path: &Path, read_file: &mut ReadFile<'_>) -> Result<Blob, EntryError> {
     match read_file(path) {
         Err(_) if looks_like_key(&path.to_string_lossy()) => Err(EntryError::ContentAsFileName),
@@ -310,6 +317,7 @@ fn looks_like_key(text: &str) -> bool {
     is_encoded || text.contains("-----") || text.ends_with('=')
 }
 
+/// Fails if `count` exceeds `limit`. `items` completes the message "the entry has too many ...".
 fn check_limit(count: usize, items: &'static str, limit: usize) -> Result<(), EntryError> {
     if count > limit {
         return Err(EntryError::Limit { items, limit });

@@ -1,5 +1,5 @@
-//! The errors from validating an entry, and from comparing an entry with a token. No message contains a
-//! password or a key.
+//! The errors from validating an entry of a seed file (one declared key or certificate), and from comparing
+//! an entry with a token. No message contains a password or a key.
 
 use crate::flags::flag_names;
 use crate::key::KeySpecError;
@@ -9,13 +9,15 @@ use crate::key_file::KeyFileError;
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "the message of each variant describes it")]
 pub enum EntryError {
-    /// The string is a space and the field's quoted name, or empty if the name might be a pasted key.
+    /// The string is the field's name in backticks, with a leading space. It's empty if the name might be a
+    /// pasted key, which must not be printed.
     #[error("unknown field{0}: an entry has label, id, file, password, type, self_signed, public_key, {flags}", flags = flag_names())]
     UnknownField(String),
     #[error("{field} must be {expected}")]
     FieldType { field: String, expected: &'static str },
     #[error("the entry has no label: add one, or label = \"\"")]
     NoLabel,
+    /// The number is the line of the earlier entry.
     #[error("the entry in line {0} has the same label: change one, or join their files")]
     DuplicateLabel(usize),
     #[error("an entry with an empty label needs an ID, by which clients can find it")]
@@ -61,6 +63,7 @@ pub enum EntryError {
     CannotSign,
     #[error("only an imported private key can do without its public key")]
     PublicKeyNeeded,
+    /// `half` is "public" or "private".
     #[error("{flag} is for a {half} or a secret key, and the entry has none")]
     UnusedFlag { flag: &'static str, half: &'static str },
 }
@@ -69,6 +72,7 @@ pub enum EntryError {
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "the message of each variant describes it")]
 pub enum ConflictError {
+    /// The string describes the difference, such as "another key".
     #[error("an object with this label exists, and has {0}")]
     Different(&'static str),
     #[error("an object with this label exists, and is of another class")]

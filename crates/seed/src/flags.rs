@@ -1,4 +1,5 @@
-//! The boolean PKCS#11 attributes that an entry of a seed file can set, such as `sign = true`.
+//! The *flags* of a seed file: the boolean PKCS#11 attributes that a key's entry can set, such as
+//! `sign = true`.
 
 use strongroom_model::AttributeType as A;
 use strongroom_model::ObjectClass::{self, Certificate, PrivateKey, PublicKey, SecretKey};
@@ -35,7 +36,8 @@ pub(crate) fn flag_attribute(name: &str) -> Option<A> {
     FLAGS.iter().find(|(flag, ..)| *flag == name).map(|(_, attribute, _)| *attribute)
 }
 
-/// Names the half of a key pair to which a flag with these `classes` applies, for use in error messages.
+/// Returns "public" or "private": the half of a key pair to which a flag with these `classes` applies. Error
+/// messages use the word.
 pub(crate) fn key_pair_half(classes: &[ObjectClass]) -> &'static str {
     if classes == PUBLIC_OR_SECRET { "public" } else { "private" }
 }

@@ -1,4 +1,5 @@
-//! The key of an entry: [`KeySpec`] describes a key to generate, and [`KeyMaterial`] holds an actual key.
+//! The key that an entry of a seed file declares. [`KeySpec`] describes a key's type and size, and
+//! [`KeyMaterial`] holds an actual key.
 
 use std::str::FromStr;
 
@@ -138,6 +139,7 @@ impl KeyMaterial {
     ///
     /// The first interpretation that has the size in `spec` is used. Returns `None` if none has that size.
     pub(crate) fn secret(spec: &KeySpec, content: &[u8]) -> Option<Self> {
+        // A binary file isn't text. It then yields empty text candidates, which no key size matches.
         let text = strongroom_text::decode(content).unwrap_or_default();
         let line = text.trim_end_matches(['\r', '\n']).as_bytes();
         let digits = Zeroizing::new(text.split_whitespace().collect::<String>());

@@ -1,4 +1,7 @@
-//! Parses the TOML of a seed file into tokens and their entries, and adds line numbers to errors.
+//! Parses the TOML of a seed file, and adds line numbers to its errors.
+//!
+//! A seed file declares the keys that a test needs. It has a `[[token]]` table for each token, with the
+//! token's label, its PINs, and a list `keys`. Each *entry* in that list is a key, a certificate, or both.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -58,7 +61,7 @@ pub struct Token {
 /// The top level of a seed file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct File {
+struct SeedFile {
     #[serde(default)]
     token: Vec<Spanned<TokenTable>>,
 }
@@ -100,7 +103,7 @@ struct LineIndex {
 /// Parses and validates a seed file. Calls `read_file` for each key or certificate file that an entry names.
 pub fn parse(content: &[u8], read_file: &mut ReadFile<'_>) -> Result<Vec<Token>, SeedError> {
     let text = decode(content)?;
-    let File { token: tables } = from_toml(&text)?;
+    let SeedFile { token: tables } = from_toml(&text)?;
     let lines = LineIndex::new(&text);
 
     if tables.is_empty() {
@@ -142,8 +145,9 @@ fn read_entries(
         let declared = parse_declaration(table, lines)?;
         let line = lines.line_of(table);
 
-        // Public keys and certificates are written to files that are named after the labels. File names are
-        // case-insensitive on Windows and macOS, so labels must differ by more than case there.
+        // Public keys and certificates are exported to files that are named after their labels. File names
+        // are case-insensitive on Windows and macOS, so labels that differ only in case count as duplicates
+        // there.
         let label =
             if strongroom_os::IS_LINUX { declared.label.clone() } else { declared.label.to_lowercase() };
         if let Some(previous_line) = lines_by_label.insert(label, line) {
@@ -163,6 +167,7 @@ fn parse_declaration(table: &Spanned<EntryTable>, lines: &LineIndex) -> Result<D
             .map_err(|error| SeedError::Entry(lines.line_of(field), error))?;
     }
 
+    // `Declaration` can't tell a missing label from an empty one, and only the empty one is allowed.
     if !table.get_ref().contains_key("label") {
         return Err(SeedError::Entry(lines.line_of(table), EntryError::NoLabel));
     }
@@ -194,6 +199,7 @@ fn unknown_field_error(name: &str) -> EntryError {
     EntryError::UnknownField(if is_word { format!(" `{name}`") } else { String::new() })
 }
 
+// The `name` that these methods take is the field's name, for error messages.
 impl Field {
     fn text(&self, name: &str) -> Result<String, EntryError> {
         match self {
@@ -205,8 +211,8 @@ impl Field {
     /// Returns the paths in a field that has either one path or a non-empty list of paths.
     fn paths(&self, name: &str) -> Result<Vec<PathBuf>, EntryError> {
         match self {
-            // An entry without files generates its key. An empty list can come from an unset variable in a
-            // templated seed file, and must not silently turn an import into a random key.
+            // Reject an empty list, which can come from an unset variable in a templated seed file. An entry
+            // without files generates its key, so the import would silently turn into a random key.
             Self::List(paths) if paths.is_empty() => Err(EntryError::NoFiles),
             Self::List(paths) => Ok(paths.clone()),
             _ => Ok(vec![self.text(name)?.into()]),

@@ -1,4 +1,4 @@
-//! Builds the PKCS#11 templates from which an entry's objects are created.
+//! Builds the PKCS#11 templates for the objects of a seed file's entry (one declared key or certificate).
 
 use strongroom_crypto::x509::{Certificate, CertificateTemplate, Issuer, Usage};
 use strongroom_model::ObjectClass::{self, PrivateKey, PublicKey, SecretKey};
@@ -10,7 +10,7 @@ use crate::key::KeyMaterial;
 
 const SECONDS_PER_DAY: u64 = 24 * 3600;
 /// How long a self-signed certificate is valid, in seconds: ten years, including leap days.
-const CERTIFICATE_VALIDITY: u64 = 3653 * SECONDS_PER_DAY;
+const CERTIFICATE_VALIDITY_SECONDS: u64 = 3653 * SECONDS_PER_DAY;
 
 /// Returns the usage attributes, such as `CKA_SIGN`, that applications expect to be true for a key.
 pub fn default_usages(class: ObjectClass, key_type: KeyType) -> &'static [A] {
@@ -32,7 +32,7 @@ pub fn default_usages(class: ObjectClass, key_type: KeyType) -> &'static [A] {
 }
 
 impl Entry {
-    /// Returns the template for the entry's token object of a class, without the object's [`Self::content`].
+    /// Returns the template for the entry's token object of `class`, without the object's [`Self::content`].
     pub fn template(&self, class: ObjectClass, id: &[u8], profile: Profile) -> Attributes {
         let mut template = self.flag_attributes(class, profile);
         template.set(A::CLASS, class.to_ck());
@@ -42,9 +42,9 @@ impl Entry {
         template
     }
 
-    /// Returns the attributes that hold the key or the certificate for the entry's object of a class.
+    /// Returns the attributes that hold the key or the certificate for the entry's object of `class`.
     ///
-    /// `key` is the entry's key; its public half is enough if `class` is the public key. `now` is the current
+    /// `key` is the entry's key. If `class` is `PublicKey`, the public half is enough. `now` is the current
     /// Unix time in seconds, which determines the validity of a self-signed certificate.
     ///
     /// # Panics
@@ -72,7 +72,7 @@ impl Entry {
         Ok(issue_self_signed(subject, material, &public_key_info, now)?.attributes())
     }
 
-    /// Returns the boolean attributes for the entry's object of a class: the key's default usages, overridden
+    /// Returns the boolean attributes for the entry's object of `class`: the key's default usages, overridden
     /// by the flags that the entry sets.
     pub(crate) fn flag_attributes(&self, class: ObjectClass, profile: Profile) -> Attributes {
         let mut flags = Attributes::new();
@@ -80,16 +80,15 @@ impl Entry {
         // With the `strict` profile, a wrapping key may have no other usage, so it gets no default usages.
         let is_wrapping_key =
             [A::WRAP, A::UNWRAP].into_iter().any(|usage| self.flags.bool(usage) == Some(true));
-        if let Some(key_type) = self.key_type()
-            && !(is_wrapping_key && profile == Profile::Strict)
-        {
+        let gets_default_usages = !(is_wrapping_key && profile == Profile::Strict);
+        if gets_default_usages && let Some(key_type) = self.key_type() {
             for usage in default_usages(class, key_type) {
                 flags.set(*usage, true);
             }
         }
 
-        // A key's flags don't apply to its certificate. Clients read the certificate before they log in, so
-        // the flag `private` must not hide it.
+        // If the entry has a key, its flags are meant for that key and not for the certificate. For example,
+        // `private` must not hide the certificate, which clients read before they log in.
         if class == ObjectClass::Certificate && self.key.is_some() {
             return flags;
         }
@@ -111,13 +110,14 @@ fn issue_self_signed(
     public_key_info: &[u8],
     now: u64,
 ) -> Result<Certificate> {
-    let order = CertificateTemplate {
+    let template = CertificateTemplate {
         subject,
         public_key_info,
         usage: Usage::Any,
         // Backdate the certificate by a day, because a container's or another machine's clock can be behind.
         not_before: now.saturating_sub(SECONDS_PER_DAY),
-        not_after: now + CERTIFICATE_VALIDITY,
+        not_after: now + CERTIFICATE_VALIDITY_SECONDS,
     };
-    Issuer { key: &private_key.key, certificate: None }.issue(&order)
+    // An issuer without a certificate of its own issues a self-signed one.
+    Issuer { key: &private_key.key, certificate: None }.issue(&template)
 }

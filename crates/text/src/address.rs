@@ -12,7 +12,7 @@ pub struct AddressError;
 
 /// Parses an IP address with a port, or `localhost` with a port.
 ///
-/// No other host name is resolved, so that DNS never decides which network a server is exposed to.
+/// No other host name is accepted, so that DNS never decides which network a server is exposed to.
 ///
 /// # Errors
 ///

@@ -1,4 +1,5 @@
-//! Decodes text files in UTF-8 or UTF-16. The result wipes itself, because such files can contain secrets.
+//! Decodes text files in UTF-8 or UTF-16. The decoded text is wiped when it's dropped, because such files can
+//! contain secrets.
 
 use zeroize::Zeroizing;
 
@@ -43,8 +44,8 @@ impl Encoding {
     ///
     /// Returns [`NotText`] if the bytes are invalid in this encoding, or contain a NUL character.
     pub fn decode(self, bytes: &[u8]) -> Result<Zeroizing<String>, NotText> {
-        // Converting UTF-16 to UTF-8 makes a text at most 1.5 times as long. With that capacity the buffer is
-        // never reallocated, which would leave an unwiped copy of the text in memory.
+        // Reserve the worst case, in which UTF-16 becomes 1.5 times as long in UTF-8. Growing the buffer
+        // later would leave an unwiped copy of the text in memory.
         let mut text = Zeroizing::new(String::with_capacity(bytes.len() + bytes.len() / 2));
         match self {
             Self::Utf8 => text.push_str(str::from_utf8(bytes).map_err(|_| NotText::Malformed)?),

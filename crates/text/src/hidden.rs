@@ -2,8 +2,8 @@
 
 /// Replaces each invisible character in `text` with its escape sequence, such as `\n` or `\u{202e}`.
 ///
-/// Other users choose names and labels. With unescaped control characters, they could change what a line of
-/// output appears to say.
+/// Use this for names and labels that other users have chosen. With unescaped control characters, such a user
+/// could change what a line of output appears to say.
 pub fn visible(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {

@@ -1,8 +1,9 @@
-//! Reads the text, PEM, TOML and JSON that users supply, in the forms in which editors and Windows save them.
+//! Reads the text, PEM, TOML and JSON that users supply, in the encodings that editors and Windows tools
+//! produce.
 //!
-//! Every file or line that a user can write goes through this crate, so that all of them accept the same
-//! encodings. The crate also prepares text for output: it escapes invisible characters, shortens long
-//! strings, and completes the commands that messages suggest.
+//! Every file or line that a user can write goes through this crate, so that the same encodings are accepted
+//! everywhere. The crate also prepares text for output: it escapes invisible characters, shortens long
+//! strings, and adds missing options to the commands that messages suggest.
 
 #![forbid(unsafe_code)]
 

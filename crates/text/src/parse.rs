@@ -1,7 +1,7 @@
 //! Parses TOML and JSON with error messages that never quote a value.
 //!
-//! The errors of the underlying parsers quote their input. The input can contain a password, even in a place
-//! where none is expected, for example when the user has named the wrong file.
+//! The underlying parsers quote their input in errors. Any input can contain a password, even where none is
+//! expected, for example when the user has named the wrong file.
 
 use serde::de::DeserializeOwned;
 
@@ -49,8 +49,9 @@ fn describe_toml_error(text: &str, error: &toml::de::Error) -> ParseError {
     ParseError(format!("TOML parse error at line {line}, column {column}{key}: {problem}{hint}"))
 }
 
-/// Returns a hint if a line has an artifact of pasting from a web page or a word processor, which users
-/// rarely recognize as the error. Returns an empty string otherwise.
+/// Returns a hint to append to the error if a line has an artifact of pasting from a web page or a word
+/// processor. Users rarely recognize such an artifact as the error. Returns an empty string for any other
+/// line.
 fn paste_hint(line: &str) -> &'static str {
     if line.contains('\u{a0}') {
         ". The line has a no-break space (U+00A0): replace it with a space"

@@ -7,11 +7,16 @@ use zeroize::Zeroizing;
 
 use crate::encoding::{NotText, decode};
 
-/// The maximum length of a block's label, in bytes. Error messages quote labels, and in a corrupt file
-/// without line breaks a private key could be mistaken for a label.
+/// The maximum length of a block's label, in bytes. In a corrupt file without line breaks, a private key
+/// could be mistaken for a label. Error messages quote labels, so the limit keeps such a key from being
+/// printed.
 const MAX_LABEL_BYTES: usize = 48;
 /// The DER tag of a `SEQUENCE`.
 const SEQUENCE_TAG: u8 = 0x30;
+/// The bit in a DER length's first byte that selects the long form.
+const LONG_FORM_BIT: usize = 0x80;
+/// The maximum number of bytes in a long-form length that [`is_der`] accepts.
+const MAX_LENGTH_BYTES: usize = 4;
 
 /// One PEM block, which starts with `-----BEGIN LABEL-----`.
 #[derive(Clone, Copy)]
@@ -68,7 +73,8 @@ impl<'a> Block<'a> {
             return Err(PemError::Truncated { label: self.label.to_owned() });
         };
 
-        // A line with a colon is a header such as `Comment:`, because Base64 has no colons.
+        // Skip header lines such as `Comment:`. They are recognized by their colon, which Base64 never
+        // contains.
         let mut base64 = Zeroizing::new(String::with_capacity(body.len()));
         for line in body.lines().filter(|line| !line.contains(':')) {
             base64.extend(line.chars().filter(|character| !character.is_whitespace()));
@@ -83,8 +89,8 @@ impl<'a> Block<'a> {
 
 /// Decodes a PEM file to text.
 ///
-/// The text around the blocks may be in any 8-bit encoding, as the names of CAs in a bundle sometimes are. If
-/// the file isn't valid Unicode, its non-ASCII bytes are replaced with `?`.
+/// The text around the blocks may be in any 8-bit encoding. For example, a CA bundle may have comments with
+/// the CAs' names in Latin-1. If the file isn't valid Unicode, its non-ASCII bytes are replaced with `?`.
 ///
 /// # Errors
 ///
@@ -129,17 +135,18 @@ pub fn is_der(bytes: &[u8]) -> bool {
     let length_byte = usize::from(*length_byte);
 
     // In the short form, the byte is the length itself.
-    if length_byte < 0x80 {
+    if length_byte < LONG_FORM_BIT {
         return length_byte == rest.len();
     }
 
     // In the long form, the byte's low bits give the size of the big-endian length that follows.
-    let Some((length, content)) = rest.split_at_checked(length_byte - 0x80) else { return false };
-    length.len() <= 4 && length.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)) == content.len()
+    let Some((length, content)) = rest.split_at_checked(length_byte - LONG_FORM_BIT) else { return false };
+    length.len() <= MAX_LENGTH_BYTES
+        && length.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)) == content.len()
 }
 
-/// Returns the DER content of each PEM block in a file for which `select` returns true. If the file is itself
-/// in DER, returns the whole file as a single object, without calling `select`.
+/// Returns the DER content of the file's PEM blocks for which `select` returns true. If the file is itself in
+/// DER, returns the whole file as a single object, without calling `select`.
 ///
 /// # Errors
 ///

@@ -1,5 +1,6 @@
-//! Completes the `strongroom` commands that messages suggest with the options `--home` and `--cluster`.
+//! Adds the options `--home` and `--cluster` to the `strongroom` commands that messages suggest.
 //!
+//! `--home` selects a daemon by its home directory, and `--cluster` selects one of that daemon's clusters.
 //! Without those options, a suggested command could act on a different cluster than the one that the message
 //! is about.
 
@@ -15,7 +16,7 @@ const COMMAND_PREFIX: &str = "strongroom ";
 const CLUSTER_COMMANDS: [&str; 10] =
     ["audit", "cluster", "crypto", "fault", "interactive", "key", "node", "quorum", "trace", "user"];
 /// The subcommands that act on a whole home directory. `invite` and `join` aren't listed, because messages
-/// suggest running them on another machine.
+/// suggest running them on another machine, whose home directory is unknown.
 const HOME_COMMANDS: [&str; 10] =
     ["backup", "clock", "console", "down", "import", "root-keys", "serve", "status", "store", "up"];
 /// The exceptions among the [`CLUSTER_COMMANDS`], which act only on a file and need neither option.
@@ -33,7 +34,7 @@ pub struct CommandTarget {
 }
 
 impl CommandTarget {
-    /// Returns a target that always adds `--home`, for a reader whose environment variables are unknown.
+    /// Returns a target that always adds `--home`, for a user whose environment variables are unknown.
     pub fn of_home(home: &Path) -> Self {
         Self { home: Some(home.to_owned()), ..Self::default() }
     }
@@ -56,8 +57,8 @@ impl CommandTarget {
             return line;
         }
 
-        // `STRONGROOM_HOME` may have been set for a single command only. A deletion therefore always names
-        // the home directory, so that it can't hit a cluster in another home directory.
+        // A deletion always gets `--home`. The user may have set `STRONGROOM_HOME` for a single command only,
+        // and the suggested deletion would then hit a cluster in another home directory.
         let needs_home = !self.is_home_in_environment || arguments.starts_with("cluster delete");
         if let Some(home) = &self.home
             && needs_home
@@ -66,6 +67,7 @@ impl CommandTarget {
             let _ = write!(line, " --home {}", quoted_path(home));
         }
 
+        // `--source-cluster-id` is another way to select the cluster.
         if let Some(cluster) = &self.cluster
             && acts_on_cluster
             && !has_option(arguments, "--cluster")
@@ -78,13 +80,13 @@ impl CommandTarget {
 
     /// Applies [`Self::command`] to each `strongroom` command that appears between backticks in a message.
     ///
-    /// The code that creates a message therefore doesn't need to know how the reader has selected the target.
+    /// The code that creates a message therefore doesn't need to know how the user has selected the target.
     pub fn complete<'a>(&self, message: &'a str) -> Cow<'a, str> {
         if !message.contains(COMMAND_PREFIX) {
             return message.into();
         }
 
-        // The first and the last part aren't enclosed in backticks, so they can't be commands.
+        // Skip the first and the last part, which aren't enclosed in backticks and so can't be commands.
         let mut parts: Vec<Cow<'_, str>> = message.split('`').map(Cow::from).collect();
         let last = parts.len() - 1;
         for part in parts[..last].iter_mut().skip(1) {

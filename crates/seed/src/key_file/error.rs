@@ -14,8 +14,8 @@ pub enum KeyFileError {
     InvalidText { path: String, error: NotText },
     #[error("{path} has no {kind}: it's neither DER nor PEM, which has a line -----BEGIN ...-----")]
     UnknownFormat { path: String, kind: ObjectKind },
-    /// The file has an object that is corrupt or must be converted. `hint` continues the sentence that starts
-    /// with the path.
+    /// The file contains an object that is corrupt or must be converted. `hint` completes a sentence that
+    /// starts with the path, such as "is a PKCS#7 file: save its certificates as PEM with ...".
     #[error("{path} {hint}")]
     UnsuitableObject { path: String, hint: String },
 
@@ -47,6 +47,8 @@ pub enum KeyFileError {
     )]
     SeveralObjects { path: String, kind: ObjectKind, count: usize, command: String },
 
+    /// The file is a reference PEM: it looks like a private key, but contains only the handle of a key in an
+    /// HSM.
     #[error("{path} only refers to a key in a cluster: give a file with the real private key")]
     ReferencePem { path: String },
     #[error("the key in {path} can't be used: {reason}")]

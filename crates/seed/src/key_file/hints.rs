@@ -3,24 +3,25 @@
 
 use strongroom_crypto::{DecryptError, Encoded};
 
-use super::{FileEncoding, KeyFile, KeyFileError, ObjectKind, Part};
+use super::{FileEncoding, KeyFile, KeyFileError, Object, ObjectKind};
 
 impl KeyFile {
-    /// Returns the error for a `part` of this file that couldn't be decrypted.
+    /// Returns the error for an object in this file that couldn't be decrypted.
     pub(super) fn decryption_error(
         &self,
-        part: &Part,
+        object: &Object,
         error: DecryptError,
         has_password: bool,
     ) -> KeyFileError {
         let path = self.path.clone();
         match error {
+            // `SeveralKeys` also stands for a keystore that contains a secret key.
             DecryptError::SeveralKeys => KeyFileError::UnsupportedKeystore { path },
             _ if !has_password => KeyFileError::MissingPassword { path },
             DecryptError::WrongPassword => KeyFileError::WrongPassword { path },
             DecryptError::Unreadable => {
-                let command = match part {
-                    Part::Encoded(Encoded::Pkcs12, _) => {
+                let command = match object {
+                    Object::Encoded(Encoded::Pkcs12, _) => {
                         format!("openssl pkcs12 -in {path} -nodes -out new.pem")
                     }
                     _ => self.openssl_command("pkcs8", "-out new.pem"),
@@ -34,7 +35,7 @@ impl KeyFile {
     /// object in the file is corrupt or can be converted.
     pub(super) fn missing_object_error(&self, kind: ObjectKind) -> KeyFileError {
         let path = self.path.clone();
-        if self.parts.is_empty() {
+        if self.objects.is_empty() {
             return KeyFileError::UnknownFormat { path, kind };
         }
 
@@ -54,56 +55,56 @@ impl KeyFile {
         KeyFileError::SeveralObjects { path: self.path.clone(), kind, count, command }
     }
 
-    /// Returns the [hint](Self::hint) for the first part of the file that has one.
+    /// Returns the [hint](Self::hint) for the first object in the file that has one.
     pub(super) fn first_hint(&self, kind: ObjectKind) -> Option<String> {
-        self.parts.iter().find_map(|part| self.hint(part, kind))
+        self.objects.iter().find_map(|object| self.hint(object, kind))
     }
 
-    /// Explains why `part` can't be used as an object of the expected `kind`, and how to convert it.
+    /// Explains why `object` can't be used as an object of the expected `kind`, and how to convert it.
     ///
-    /// The hint continues a sentence that starts with the file's path. Returns `None` if the part is usable
+    /// The hint completes a sentence that starts with the file's path. Returns `None` if the object is usable
     /// as it is, or has nothing to do with `kind`.
-    pub(super) fn hint(&self, part: &Part, kind: ObjectKind) -> Option<String> {
+    pub(super) fn hint(&self, object: &Object, kind: ObjectKind) -> Option<String> {
         use ObjectKind::{Certificate, PrivateKey, PublicKey};
 
         let path = &self.path;
-        let hint = match (part, kind) {
-            (Part::Corrupt(reason), _) => reason.clone(),
+        let hint = match (object, kind) {
+            (Object::Corrupt(reason), _) => reason.clone(),
 
-            (Part::Encoded(Encoded::Pkcs12, _), _) => {
+            (Object::Encoded(Encoded::Pkcs12, _), _) => {
                 let options = if kind == PrivateKey { "-nocerts -nodes" } else { "-clcerts -nokeys" };
                 format!(
                     "is a PKCS#12 file: save its {kind} as PEM with `openssl pkcs12 -in {path} {options} -out new.pem`"
                 )
             }
-            (Part::Encoded(Encoded::Pkcs7, _), PublicKey | Certificate) => {
+            (Object::Encoded(Encoded::Pkcs7, _), PublicKey | Certificate) => {
                 let command = self.openssl_command("pkcs7 -print_certs", "-out new.pem");
                 format!("is a PKCS#7 file: save its certificates as PEM with `{command}`")
             }
 
-            (Part::Encoded(Encoded::PrivateKey(_) | Encoded::EncryptedPrivateKey, _), PublicKey) => {
+            (Object::Encoded(Encoded::PrivateKey(_) | Encoded::EncryptedPrivateKey, _), PublicKey) => {
                 public_key_hint(&self.openssl_command("pkey", "-pubout -out public.pem"))
             }
-            (Part::Encoded(Encoded::EncryptedPrivateKey, _), PrivateKey) => {
+            (Object::Encoded(Encoded::EncryptedPrivateKey, _), PrivateKey) => {
                 // Older versions of OpenSSL need `pkcs8` instead of `pkey` to read an encrypted key in DER.
                 let subcommand = if self.encoding == FileEncoding::Der { "pkcs8" } else { "pkey" };
                 let command = self.openssl_command(subcommand, "-out new.pem");
                 format!("has a private key with a passphrase: save it without one with `{command}`")
             }
 
-            (Part::OpenSshKey, PrivateKey) => {
+            (Object::OpenSshKey, PrivateKey) => {
                 let command = format!("cp {path} new.pem && ssh-keygen -p -m PKCS8 -N '' -f new.pem");
                 format!("has a private key in OpenSSH's format: convert a copy with `{command}`")
             }
-            (Part::OpenSshKey, PublicKey) => {
+            (Object::OpenSshKey, PublicKey) => {
                 public_key_hint(&format!("ssh-keygen -e -m PKCS8 -f {path} > public.pem"))
             }
 
-            (Part::CertificateRequest, PublicKey) => {
+            (Object::CertificateRequest, PublicKey) => {
                 let command = self.openssl_command("req -noout -pubkey", "-out public.pem");
                 format!("has a certificate request: save its public key with `{command}`")
             }
-            (Part::CertificateRequest, Certificate) => {
+            (Object::CertificateRequest, Certificate) => {
                 "has a certificate request: give the certificate that a CA made from it".to_owned()
             }
 

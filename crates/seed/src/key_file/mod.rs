@@ -1,4 +1,7 @@
 //! Parses files that contain keys and certificates, in PEM, DER or PKCS#12.
+//!
+//! [`KeyFile::parse`] splits a file into its objects without failing on a bad one. The other methods then
+//! extract what the caller needs, and explain in their errors how to convert an unsuitable file.
 
 mod error;
 mod hints;
@@ -15,13 +18,18 @@ use strongroom_text::{Block, Encoding, blocks, decode_pem, is_der, visible};
 
 pub use self::error::{KeyFileError, ObjectKind};
 
-/// The length of the byte pattern that identifies every form of reference PEM: a 4-byte padding word, the
-/// key's 8-byte handle, and two more padding words.
+/// The length of the byte pattern that identifies a *reference PEM*, a private key file that contains a key's
+/// handle in an HSM instead of the secret. Every kind of reference PEM contains a 4-byte padding word, the
+/// 8-byte handle, and two more padding words.
 const REFERENCE_PATTERN_LEN: usize = 20;
-/// The first bytes of a PKCS#12 file in BER with an indefinite length, as NSS and Bouncy Castle write it.
+/// The first bytes of a PKCS#12 file in BER, as NSS and Bouncy Castle write it: a `SEQUENCE` of indefinite
+/// length, and the version `INTEGER 3`.
 const BER_PKCS12_PREFIX: [u8; 5] = [0x30, 0x80, 2, 1, 3];
-/// The DER-encoded OID that marks a secret key in a PKCS#12 file (`secretBag`, RFC 7292 section 4.2.5).
+/// The DER encoding of the OID 1.2.840.113549.1.12.10.1.5, which marks a secret key in a PKCS#12 file
+/// (`secretBag`, RFC 7292 section 4.2.5).
 const SECRET_BAG_OID: [u8; 13] = [6, 11, 42, 134, 72, 134, 247, 13, 1, 12, 10, 1, 5];
+/// The word `BEGIN` as it appears in UTF-16 of either byte order.
+const UTF16_BEGIN: &[u8] = b"B\0E\0G\0I\0N";
 
 /// A parsed file that contains keys, certificates, or both.
 ///
@@ -31,7 +39,7 @@ pub struct KeyFile {
     /// The file's path, quoted for a shell.
     path: String,
     encoding: FileEncoding,
-    parts: Vec<Part>,
+    objects: Vec<Object>,
 }
 
 /// All usable objects in a file.
@@ -53,14 +61,14 @@ enum FileEncoding {
 }
 
 /// An object in a file: a PEM block, the whole content of a DER file, or an item decrypted from PKCS#12.
-enum Part {
-    /// An object's type, and its DER encoding.
+enum Object {
+    /// An object's kind, and its DER encoding. A certificate has the kind `Encoded::Signed`.
     Encoded(Encoded, Blob),
     /// A certificate request. Only the PEM label identifies it, because its DER looks like a certificate.
     CertificateRequest,
     /// A private key in OpenSSH's own format.
     OpenSshKey,
-    /// A PEM block that can't be decoded. The reason continues a sentence that starts with the file's path.
+    /// A PEM block that can't be decoded. The string completes a sentence that starts with the file's path.
     Corrupt(String),
 }
 
@@ -70,27 +78,31 @@ impl KeyFile {
         let path = quoted_path(path);
 
         if let Some(der) = binary_candidates(content).find(|candidate| is_der(candidate)) {
-            return Ok(Self { path, encoding: FileEncoding::Der, parts: vec![Part::from_der(der.into())] });
+            return Ok(Self {
+                path,
+                encoding: FileEncoding::Der,
+                objects: vec![Object::from_der(der.into())],
+            });
         }
         if content.starts_with(&BER_PKCS12_PREFIX) {
-            let parts = vec![Part::Encoded(Encoded::Pkcs12, content.into())];
-            return Ok(Self { path, encoding: FileEncoding::Der, parts });
+            let objects = vec![Object::Encoded(Encoded::Pkcs12, content.into())];
+            return Ok(Self { path, encoding: FileEncoding::Der, objects });
         }
 
         let encoding = match Encoding::detect(content) {
             (Encoding::Utf8, _) => FileEncoding::Pem,
             _ => FileEncoding::Utf16Pem,
         };
-        let parts = match decode_pem(content) {
-            Ok(text) => blocks(&text).iter().map(Part::from_pem_block).collect(),
-            // The decoding error advises saving the file as UTF-8, which would corrupt a raw secret key. So
-            // the error is reported only for a file that looks like PEM in UTF-16.
-            Err(error) if contains(content, b"B\0E\0G\0I\0N") => {
+        let objects = match decode_pem(content) {
+            Ok(text) => blocks(&text).iter().map(Object::from_pem_block).collect(),
+            Err(error) if contains(content, UTF16_BEGIN) => {
                 return Err(KeyFileError::InvalidText { path, error });
             }
+            // Any other binary file is treated as having no objects. The decoding error isn't reported,
+            // because it advises saving the file as UTF-8, which would corrupt a raw secret key.
             Err(_) => Vec::new(),
         };
-        Ok(Self { path, encoding, parts })
+        Ok(Self { path, encoding, objects })
     }
 
     /// Replaces PKCS#12 containers and encrypted PKCS#8 keys with their decrypted objects. If `password` is
@@ -100,26 +112,27 @@ impl KeyFile {
         let c_password =
             CStr::from_bytes_with_nul(&nul_terminated).map_err(|_| KeyFileError::NulInPassword)?;
 
-        for part in std::mem::take(&mut self.parts) {
-            let decrypted = match &part {
-                // Only private keys and certificates are extracted from PKCS#12, so a secret key would be
-                // dropped unnoticed.
-                Part::Encoded(Encoded::Pkcs12, file) if contains(file, &SECRET_BAG_OID) => {
+        for object in std::mem::take(&mut self.objects) {
+            let decrypted = match &object {
+                // Only private keys and certificates are extracted from PKCS#12. Reject a file with a secret
+                // key, which would otherwise be dropped unnoticed.
+                Object::Encoded(Encoded::Pkcs12, file) if contains(file, &SECRET_BAG_OID) => {
                     Err(DecryptError::SeveralKeys)
                 }
-                Part::Encoded(Encoded::Pkcs12, file) => decrypt_pkcs12(file, c_password),
-                Part::Encoded(Encoded::EncryptedPrivateKey, der) if !der.is_empty() => {
+                Object::Encoded(Encoded::Pkcs12, file) => decrypt_pkcs12(file, c_password),
+                // An empty key is one in OpenSSL's traditional format, which can't be decrypted here.
+                Object::Encoded(Encoded::EncryptedPrivateKey, der) if !der.is_empty() => {
                     decrypt_pkcs8(der, c_password).map(|key| vec![key])
                 }
                 _ => {
-                    self.parts.push(part);
+                    self.objects.push(object);
                     continue;
                 }
             };
 
-            let objects =
-                decrypted.map_err(|error| self.decryption_error(&part, error, password.is_some()))?;
-            self.parts.extend(objects.into_iter().map(Part::from_der));
+            let contents =
+                decrypted.map_err(|error| self.decryption_error(&object, error, password.is_some()))?;
+            self.objects.extend(contents.into_iter().map(Object::from_der));
         }
         Ok(self)
     }
@@ -141,6 +154,8 @@ impl KeyFile {
 
         if content == Content::default() {
             let path = self.path.clone();
+            // A file without usable objects may still have one that explains the mistake, such as a
+            // certificate request in place of a certificate.
             return Err(match self.first_hint(ObjectKind::Certificate) {
                 Some(hint) => KeyFileError::UnsuitableObject { path, hint },
                 None => KeyFileError::NoContent { path },
@@ -167,14 +182,15 @@ impl KeyFile {
     /// Returns whether the file contains public keys, certificates or certificate requests, and nothing that
     /// could be a private key.
     pub fn is_public(&self) -> bool {
-        !self.parts.is_empty() && self.parts.iter().all(Part::is_public)
+        !self.objects.is_empty() && self.objects.iter().all(Object::is_public)
     }
 
-    /// Returns the file's only private key, as PKCS#8. Rejects a reference PEM, which contains no real key.
+    /// Returns the file's only private key, as PKCS#8. Rejects a reference PEM, which contains only a handle.
     pub fn private_key(&self) -> Result<Blob, KeyFileError> {
-        let keys = self.distinct(Part::private_key);
+        let keys = self.distinct(Object::private_key);
         let key = self.exactly_one(ObjectKind::PrivateKey, &keys)?;
 
+        // The EC layout is the shortest pattern, and the other kinds of reference PEM contain it too.
         if key.windows(REFERENCE_PATTERN_LEN).any(|bytes| Layout::EC.handle(bytes).is_some()) {
             return Err(KeyFileError::ReferencePem { path: self.path.clone() });
         }
@@ -186,10 +202,10 @@ impl KeyFile {
     /// If the file has no separate public key, returns the key of the first certificate, because a chain
     /// starts with its leaf.
     pub fn public_key(&self) -> Result<Blob, KeyFileError> {
-        let keys = self.distinct(Part::public_key);
+        let keys = self.distinct(Object::public_key);
 
         if keys.is_empty()
-            && let Some(der) = self.parts.iter().find_map(Part::certificate)
+            && let Some(der) = self.objects.iter().find_map(Object::certificate)
         {
             let certificate = self.parse_certificate(der)?;
             return certificate.public_key_info().map(Blob::from).map_err(|error| self.unusable(&error));
@@ -199,27 +215,30 @@ impl KeyFile {
 
     /// Returns the file's only certificate.
     pub fn certificate(&self) -> Result<Certificate, KeyFileError> {
-        let certificates = self.distinct(Part::certificate);
+        let certificates = self.distinct(Object::certificate);
         self.parse_certificate(&self.exactly_one(ObjectKind::Certificate, &certificates)?)
     }
 
     /// Returns the file's certificates in order, without duplicates. Fails if the file has no certificate.
     pub fn chain(&self) -> Result<Vec<Certificate>, KeyFileError> {
-        let certificates = self.distinct(Part::certificate);
+        let certificates = self.distinct(Object::certificate);
         if certificates.is_empty() {
             return Err(self.missing_object_error(ObjectKind::Certificate));
         }
         certificates.iter().map(|der| self.parse_certificate(der)).collect()
     }
 
-    /// Fails if the file has a corrupt block, or a private key or certificates in an unsupported format.
+    /// Fails if the file has a corrupt block, or if it has a private key or certificates in an unsupported
+    /// format.
     fn check_all_readable(&self) -> Result<(), KeyFileError> {
-        for part in &self.parts {
-            let kind = match part {
-                Part::Encoded(Encoded::Pkcs7, _) => ObjectKind::Certificate,
+        for object in &self.objects {
+            // Query `hint` for the kind that the object may contain, so that it reports an unsupported
+            // format. It reports a corrupt block for any kind.
+            let kind = match object {
+                Object::Encoded(Encoded::Pkcs7, _) => ObjectKind::Certificate,
                 _ => ObjectKind::PrivateKey,
             };
-            if let Some(hint) = self.hint(part, kind) {
+            if let Some(hint) = self.hint(object, kind) {
                 return Err(KeyFileError::UnsuitableObject { path: self.path.clone(), hint });
             }
         }
@@ -227,7 +246,7 @@ impl KeyFile {
     }
 
     fn has_object(&self, predicate: fn(&Encoded) -> bool) -> bool {
-        self.parts.iter().any(|part| matches!(part, Part::Encoded(encoded, _) if predicate(encoded)))
+        self.objects.iter().any(|object| matches!(object, Object::Encoded(encoded, _) if predicate(encoded)))
     }
 
     fn parse_certificate(&self, der: &[u8]) -> Result<Certificate, KeyFileError> {
@@ -237,27 +256,27 @@ impl KeyFile {
         })
     }
 
-    /// Returns the objects that `select` extracts from the file's parts, without duplicates.
-    fn distinct(&self, select: fn(&Part) -> Option<&Blob>) -> Vec<&Blob> {
-        let mut objects = Vec::new();
-        for object in self.parts.iter().filter_map(select) {
-            if !objects.contains(&object) {
-                objects.push(object);
+    /// Returns the values that `select` extracts from the file's objects, without duplicates.
+    fn distinct(&self, select: fn(&Object) -> Option<&Blob>) -> Vec<&Blob> {
+        let mut values = Vec::new();
+        for value in self.objects.iter().filter_map(select) {
+            if !values.contains(&value) {
+                values.push(value);
             }
         }
-        objects
+        values
     }
 
-    fn exactly_one(&self, kind: ObjectKind, objects: &[&Blob]) -> Result<Blob, KeyFileError> {
-        match objects {
-            [object] => Ok(Blob::clone(object)),
+    fn exactly_one(&self, kind: ObjectKind, values: &[&Blob]) -> Result<Blob, KeyFileError> {
+        match values {
+            [value] => Ok(Blob::clone(value)),
             [] => Err(self.missing_object_error(kind)),
-            _ => Err(self.several_objects_error(kind, objects.len())),
+            _ => Err(self.several_objects_error(kind, values.len())),
         }
     }
 }
 
-impl Part {
+impl Object {
     fn from_der(der: Blob) -> Self {
         Self::Encoded(Encoded::detect(&der), der)
     }
@@ -271,8 +290,9 @@ impl Part {
             return Self::CertificateRequest;
         }
 
-        // OpenSSL's traditional formats name their cipher in PEM headers, which aren't parsed. Such a key
-        // gets empty content, so that `KeyFile::decrypt` skips it.
+        // OpenSSL's traditional formats name their cipher in PEM headers, which aren't parsed, so such a key
+        // can't be decrypted. Its content is left empty: `KeyFile::decrypt` then skips it, and the user gets
+        // a hint on how to convert it.
         if block.is_encrypted() && label != "ENCRYPTED PRIVATE KEY" {
             return Self::Encoded(Encoded::EncryptedPrivateKey, Blob::new());
         }
@@ -284,7 +304,7 @@ impl Part {
                  and a certificate with `openssl x509`",
                 visible(label)
             )),
-            Ok(part) => part,
+            Ok(object) => object,
             Err(error) => Self::Corrupt(error.to_string()),
         }
     }

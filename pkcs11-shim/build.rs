@@ -13,5 +13,6 @@ fn main() {
     }
 
     // The application may load other PKCS#11 modules with `RTLD_GLOBAL`, and they export the same names.
+    // `-Bsymbolic` binds this library's references to its own definitions instead of theirs.
     println!("cargo::rustc-cdylib-link-arg=-Wl,-Bsymbolic");
 }

@@ -6,7 +6,7 @@
 //!    the first logout, and each logout changes the mark. A handle from before a logout therefore stays
 //!    invalid after the next login (PKCS#11 3.2, section 5.6).
 //! 2. [`HandleTable`] maps the 64-bit handles to 32 bits, for applications that can't hold more.
-//! 3. [`HandleRotation`] adds an offset, so that handles differ between processes or after a fault.
+//! 3. [`HandleRotation`] adds an offset, so that handles differ between processes or after an injected fault.
 
 mod rotation;
 mod table;
@@ -33,7 +33,8 @@ pub(crate) enum MarkedHandle {
     Outdated,
 }
 
-/// The position of the logout mark's lowest bit. No cluster creates enough objects for handles to reach it.
+/// The position of the logout mark's lowest bit. No cluster creates enough objects for an unmarked handle to
+/// use this bit.
 const MARK_SHIFT: u32 = 40;
 /// The largest logout mark, which is also the mask of the mark's 20 bits.
 const MAX_MARK: u64 = (1 << 20) - 1;
@@ -64,6 +65,7 @@ impl LogoutCounter {
     /// Checks and removes the logout mark of a handle from the application.
     pub(crate) fn unmark(&self, handle: Handle) -> MarkedHandle {
         let current_mark = self.current_mark();
+        // Session objects and built-in objects never have a mark, so there is nothing to check or remove.
         let is_never_marked =
             handle.location() != ObjectLocation::Cluster || handle.0 >= Handle::FIRST_BUILT_IN;
         if current_mark == 0 || is_never_marked {
@@ -86,8 +88,8 @@ impl LogoutCounter {
     }
 }
 
-/// Returns whether the handle is a token object's and has free bits for a logout mark. Session objects need
-/// no mark, because a logout destroys the private ones.
+/// Returns whether the handle refers to a token object and has free bits for a logout mark. Session objects
+/// need no mark, because a logout destroys the private ones.
 fn can_be_marked(handle: Handle) -> bool {
     handle.location() == ObjectLocation::Cluster && handle.0 < 1 << MARK_SHIFT
 }

@@ -4,14 +4,15 @@
 //!
 //! 1. `abi` defines the `C_*` functions, catches panics and converts errors to return codes. Only `abi`
 //!    dereferences the application's pointers. All other code receives them in safe wrappers.
-//! 2. `watched` applies fault plans and records calls.
-//! 3. `device` imitates the library of CloudHSM, SoftHSM or a twin.
-//! 4. `slot`, `login`, `objects` and `operations` implement the functions.
+//! 2. `watched` injects the errors of fault plans, and records calls.
+//! 3. `device` imitates the PKCS#11 library of AWS CloudHSM, of SoftHSM, or of an HSM that has been probed.
+//! 4. `slot`, `login`, `objects` and `operations` implement the functions. Most of them send requests to the
+//!    nodes of the slot's cluster, which hold the keys.
 //!
 //! `state` owns what `C_Initialize` creates, and explains how a forked child inherits it.
 //!
-//! Because the module runs inside other programs, it starts no threads, changes no signal handlers, prints
-//! nothing unless the log is on, has no exit handlers, and keeps working after `main` has returned.
+//! The module runs inside other programs. It therefore starts no threads, changes no signal handlers, has no
+//! exit handlers, and keeps working after `main` has returned. `log` explains what it may print.
 
 mod abi;
 mod configuration;

@@ -1,11 +1,11 @@
 //! Recognizes the two file names of the module that change where it looks for its configuration.
 //!
-//! Under the name of AWS's library, the module searches in AWS's locations. Under the name
-//! `strongroom-bound`, it's a *bound copy*, and reads the `client.toml` in its own directory.
+//! If the file is named like AWS CloudHSM's library, the module searches in the locations that AWS uses. If
+//! it's named `strongroom-bound`, it's a *bound copy*, and reads the `client.toml` in its own directory.
 //!
-//! Bound copies exist because a process has only one environment, and most clients pass no arguments to
-//! `C_Initialize`. To reach a second cluster, a test kit copies the module into that cluster's home
-//! directory.
+//! Bound copies let one process use several configurations. A process has only one environment, and most
+//! clients pass no arguments to `C_Initialize`. So to reach a second cluster, a test kit copies the module
+//! into that cluster's home directory.
 
 use std::path::{Path, PathBuf};
 
@@ -38,7 +38,8 @@ pub(crate) fn caller() -> Caller<'static> {
 
 /// Returns the path of the `client.toml` beside `library`, if `library` has the name of a bound copy.
 ///
-/// The file needn't exist. Otherwise, the copy for a deleted cluster would fall back to a different cluster.
+/// The path is returned even if the file doesn't exist. Otherwise, the copy for a deleted cluster would fall
+/// back to the normal search, and find a different cluster.
 fn config_beside(library: &Path) -> Option<PathBuf> {
     if library.file_stem()? != BOUND_COPY_STEM {
         return None;

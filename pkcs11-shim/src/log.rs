@@ -1,6 +1,7 @@
 //! The module's log, which `STRONGROOM_LOG` turns on.
 //!
-//! With the log off, the module prints only why it can't do what another environment variable requests.
+//! With the log off, the module prints only a few errors and warnings that the user must act on, such as an
+//! environment variable that it can't obey.
 
 pub(crate) use strongroom_client::process_log::{
     Level, configured, enabled, set_up, write, write_client_message,
@@ -8,7 +9,8 @@ pub(crate) use strongroom_client::process_log::{
 use strongroom_model::{Error, ReturnCode};
 
 /// Logs the error that a PKCS#11 function returns. Errors that correct applications expect, such as
-/// `CKR_BUFFER_TOO_SMALL`, appear only at the debug level.
+/// `CKR_BUFFER_TOO_SMALL`, appear only at the debug level. Other errors are warnings if they have a message
+/// that explains them.
 pub(crate) fn failure(function: &str, error: &Error) {
     let has_message = !error.message.is_empty();
     let level = match error.code {

@@ -1,4 +1,8 @@
 //! The entry points of PKCS#11 2.40 that encrypt, decrypt, digest, sign and verify.
+//!
+//! Each entry is a C signature followed by a closure (see [`entry_points`]), which wraps the raw pointers and
+//! passes them to [`operations`]. A selector such as `Operations::sign` picks one of the session's
+//! operations, and `nodes` sends that operation's requests to the cluster.
 
 use cryptoki_sys::*;
 use strongroom_wire::StreamKind;

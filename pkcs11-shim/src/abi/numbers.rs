@@ -48,8 +48,8 @@ pub(crate) fn narrow_limit(limit: u64) -> CK_ULONG {
     limit.try_into().unwrap_or(CK_ULONG::MAX)
 }
 
-/// Converts a return code to `CK_RV`. A fault plan or a twin's file may specify a code that doesn't fit. Such
-/// a code becomes `CKR_GENERAL_ERROR`, because truncating it could yield `CKR_OK`.
+/// Converts a return code to `CK_RV`. A fault plan or the description of an imitated device may specify a
+/// code that doesn't fit. Such a code becomes `CKR_GENERAL_ERROR`, because truncation could yield `CKR_OK`.
 #[inline]
 pub(super) fn narrow_code(code: ReturnCode) -> CK_RV {
     code.0.try_into().unwrap_or(CKR_GENERAL_ERROR)

@@ -1,7 +1,8 @@
-//! Offsets the handles of token objects, so that they differ in each process, as with AWS's library.
+//! Adds a random offset to the handles of token objects, modulo the size of their range.
 //!
-//! An application that stores a handle, or uses a key reference as a handle, then fails here as it would on
-//! CloudHSM. A fault plan uses the same offset to invalidate all handles.
+//! With AWS CloudHSM's library, handles differ in each process. The offset imitates that. An application that
+//! stores a handle, or uses the key reference that a tool prints as a handle, then fails as it would on
+//! CloudHSM. A fault plan, which injects failures for tests, changes the offset to invalidate all handles.
 
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
@@ -9,27 +10,29 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use strongroom_model::Handle;
 
-/// The handles that the offset rotates among themselves: the token objects' handles that fit in 31 bits.
+/// The handles that are rotated: those of token objects that fit in 31 bits. The result is in the same range.
 const ROTATED: Range<u64> = 1..1 << 31;
 const ROTATED_COUNT: u64 = ROTATED.end - ROTATED.start;
-/// An upper bound on the objects that a cluster with the `cloudhsm` profile ever creates. Offsets keep this
-/// distance from zero in both directions, so that an unrotated handle never resolves to an existing object.
+/// An upper bound on the number of objects that a cluster with the `cloudhsm` profile ever creates. Offsets
+/// are at least this far from zero in both directions, so that a handle without the offset never resolves to
+/// an existing object.
 const MAX_PLAUSIBLE_HANDLE: u64 = 1 << 24;
 
-/// The offset that a fault plan last gave each slot, or zero. It's static so that it outlasts `C_Finalize`.
-/// With more than 64 slots, several slots share an entry.
+/// The offset that a fault plan last set for each slot, or zero. It's static so that it outlasts
+/// `C_Finalize`. With more than 64 slots, several slots share an entry.
 static FAULT_OFFSETS: [AtomicU64; 64] = [const { AtomicU64::new(0) }; 64];
 
 /// The offset between the cluster's handles of a slot and the application's.
 pub(crate) struct HandleRotation {
-    /// The current offset, or zero if the application gets the cluster's handles.
+    /// The current offset, or zero if the application sees the cluster's handles unchanged.
     offset: AtomicU64,
     /// The slot's entry in [`FAULT_OFFSETS`].
     fault_offset: &'static AtomicU64,
 }
 
 impl HandleRotation {
-    /// Creates the rotation for the slot at `index`, with the offset that a fault plan last gave that slot.
+    /// Creates the rotation for the slot at `index`, with the offset that a fault plan last set for that
+    /// slot.
     pub(crate) fn for_slot(index: usize) -> Self {
         let fault_offset = &FAULT_OFFSETS[index % FAULT_OFFSETS.len()];
         Self { offset: AtomicU64::new(fault_offset.load(Ordering::Relaxed)), fault_offset }
@@ -85,6 +88,8 @@ impl HandleRotation {
     }
 }
 
+/// Returns whether a handle is in the rotated range, but is too large for any object. Removing the current
+/// offset from a handle that had another offset usually yields such a handle.
 fn is_implausible(handle: Handle) -> bool {
     (MAX_PLAUSIBLE_HANDLE..ROTATED.end).contains(&handle.0)
 }
@@ -99,7 +104,8 @@ fn rotate(number: u64, offset: u64) -> u64 {
 
 /// Returns the random offset of this process, which outlasts `C_Finalize`.
 fn process_offset() -> u64 {
-    // This isn't a `OnceLock`, because a fork could copy the cell in the locked state and deadlock the child.
+    // Zero means unset. A `OnceLock` won't do, because a fork could copy it in the locked state and deadlock
+    // the child.
     static OFFSET: AtomicU64 = AtomicU64::new(0);
 
     let candidate = random_offset();

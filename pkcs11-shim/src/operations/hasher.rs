@@ -5,7 +5,8 @@ use sha2::digest::Digest;
 use sha2::digest::common::hazmat::{SerializableState, SerializedState};
 use strongroom_model::{Blob, Hash};
 
-/// The message length in bytes from which *ring* saves more time than wiping its stack costs.
+/// The shortest message that is hashed with *ring*, in bytes. For a shorter one, wiping the stack afterward
+/// costs more time than *ring* saves.
 const MIN_LEN_FOR_RING: usize = 256;
 /// An upper bound on the stack that *ring* uses for a digest, in bytes.
 const RING_STACK_SIZE: usize = 4096;
@@ -84,8 +85,9 @@ hashers! {
 impl Hasher {
     /// Returns the digest of a whole message. The hasher must not have received any data.
     pub(super) fn digest(&self, message: &[u8]) -> Blob {
-        // On CPUs without SHA instructions, *ring* is faster. It's used only for whole messages, because it
-        // can't save its state. It doesn't wipe that state either, so the stack is wiped here.
+        // On CPUs without SHA instructions, *ring* is faster than `sha2`. It's used only for whole messages,
+        // because `C_GetOperationState` couldn't save its state. *ring* also leaves that state on the stack,
+        // so the stack is wiped here.
         if matches!(self, Self::Sha256(_)) && message.len() >= MIN_LEN_FOR_RING {
             let digest = ring_sha256(message);
             zeroize::zeroize_stack::<RING_STACK_SIZE>();

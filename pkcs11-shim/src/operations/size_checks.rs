@@ -69,7 +69,8 @@ pub(super) fn check_unhashed_data(
     Ok(())
 }
 
-/// Returns the exact length of the data for a mechanism that signs a digest, or ML-DSA's mu.
+/// Returns the exact length of the data for a mechanism that signs a digest, or that signs ML-DSA's message
+/// representative, mu.
 fn required_data_len(algorithm: Algorithm, params: &Params) -> Option<usize> {
     match (algorithm, params) {
         (Algorithm::RsaPss, Params::Pss { hash, .. }) => Some(hash.len()),
@@ -98,7 +99,8 @@ fn check_pss_salt(key: &ObjectInfo, hash: Hash, salt_len: u32) -> Result<()> {
 }
 
 fn is_secret_key_out_of_range(spec: &MechanismSpec, key: &ObjectInfo) -> bool {
-    // With the `cloudhsm` profile, some keys report no length. Their size is 0, and can't be checked here.
+    // With the `cloudhsm` profile, some keys report no length. Their size is 0, so the check is left to the
+    // node.
     key.class == ObjectClass::SecretKey
         && key.size > 0
         && !(spec.min_key..=spec.max_key).contains(&u64::from(key.size))

@@ -1,5 +1,5 @@
-//! The module's list of slots. The list grows only in SoftHSM mode, when `C_InitToken` uses up the spare
-//! slot.
+//! The module's list of slots. The list grows only in SoftHSM mode, which keeps a spare slot with an
+//! uninitialized token at the end. After `C_InitToken` has used that slot, a new spare slot is appended.
 
 use std::sync::{Arc, OnceLock};
 
@@ -8,7 +8,8 @@ use crate::state;
 
 /// An append-only list that readers access without a lock.
 ///
-/// Appending links a longer copy of the list as its successor, so slices of the shorter list stay valid.
+/// Appending creates a longer copy of the list, and stores it in `successor`. The shorter list is kept, so
+/// that slices of it stay valid.
 pub(crate) struct SlotList {
     slots: Vec<Arc<Slot>>,
     successor: OnceLock<Box<Self>>,

@@ -9,6 +9,8 @@ use strongroom_model::{Hedge, Params, Result, SignContext};
 
 use super::{Parameter, copy_bytes};
 
+/// In these methods, `self` is the mechanism's raw parameter. The text that they pass to `invalid` completes
+/// the error message "the mechanism ...".
 impl Parameter {
     /// Reads `CK_SIGN_ADDITIONAL_CONTEXT`, which the application may omit.
     ///
@@ -29,7 +31,8 @@ impl Parameter {
         Ok(Params::Context(SignContext { hedge, context, hash: None }))
     }
 
-    /// Reads `CK_HASH_SIGN_ADDITIONAL_CONTEXT`, which also names the hash that the application has applied.
+    /// Reads `CK_HASH_SIGN_ADDITIONAL_CONTEXT`, which also specifies the hash function that the application
+    /// has applied to the message.
     ///
     /// # Safety
     ///

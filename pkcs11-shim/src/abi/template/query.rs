@@ -44,7 +44,7 @@ impl AttributeQuery {
     }
 
     /// Writes each attribute's value, or only its length if the attribute has no buffer. An attribute that
-    /// can't be returned gets the length `CK_UNAVAILABLE_INFORMATION` (PKCS#11 3.2, section 5.7.5).
+    /// can't be returned has its length set to `CK_UNAVAILABLE_INFORMATION` (PKCS#11 3.2, section 5.7.5).
     ///
     /// # Errors
     ///
@@ -114,8 +114,8 @@ impl QueryEntry {
 
     /// Writes a value in its C representation.
     ///
-    /// An application with a 64-bit `CK_ULONG` may have stored a number that doesn't fit in 32 bits. Such an
-    /// attribute is reported as unavailable, since a truncated number would be wrong.
+    /// An application with a 64-bit `CK_ULONG` may have stored a number that doesn't fit this application's
+    /// `CK_ULONG`. Such an attribute is reported as unavailable, since a truncated number would be wrong.
     fn put(&self, value: &Value) -> AttributeStatus {
         match value {
             Value::Bool(value) => self.put_bytes(&[u8::from(*value)]),
@@ -153,7 +153,7 @@ impl QueryEntry {
     }
 
     /// Writes a template-valued attribute, such as `CKA_WRAP_TEMPLATE`, into the application's inner array.
-    /// Each inner entry gets its type, and then a value or a length by the same rules as a top-level entry.
+    /// For each inner entry, writes the type, and then a value or a length as for a top-level entry.
     fn put_template(&self, attributes: &Attributes) -> AttributeStatus {
         let CK_ATTRIBUTE { pValue: array, ulValueLen: capacity, .. } = self.read();
         let Ok(len) = narrow(attributes.len() * ATTRIBUTE_SIZE) else {
@@ -184,9 +184,9 @@ impl QueryEntry {
         let previous = self.read();
         self.write(CK_ATTRIBUTE { type_: kind, ..previous });
 
-        // A template is written only if the entry already had its type, which shows that the application
-        // expects one. Otherwise, the entry's buffer may hold arbitrary bytes instead of attributes with
-        // valid pointers.
+        // Writing a nested template follows the pointers in the entry's buffer. That is safe only if the
+        // application had already set the entry's type, which shows that it expects a template. Any other
+        // buffer may hold arbitrary bytes, so it's left untouched and reported as too small.
         let is_unexpected_template = matches!(value, Value::Template(_)) && previous.type_ != kind;
         if is_unexpected_template && !previous.pValue.is_null() {
             return self.set_unavailable(AttributeStatus::TooSmall);

@@ -1,4 +1,4 @@
-//! The result of `C_GetMechanismList` in AWS's library.
+//! The result of `C_GetMechanismList` in AWS CloudHSM's library.
 //!
 //! The list is the same in FIPS and non-FIPS mode, and differs from the set of mechanisms that actually work.
 
@@ -8,6 +8,7 @@ use strongroom_model::limits::{CLOUDHSM_RSA_BITS, CLOUDHSM_SECRET_LENGTHS};
 use strongroom_model::{MechanismType as M, ck};
 use strongroom_wire::MechanismEntry;
 
+// The combinations of mechanism flags.
 const CIPHER: u64 = ck::CKF_HW | ck::CKF_ENCRYPT | ck::CKF_DECRYPT;
 const SIGN: u64 = ck::CKF_HW | ck::CKF_SIGN | ck::CKF_VERIFY;
 /// HMAC mechanisms are listed without `CKF_VERIFY`, although they can verify.
@@ -24,7 +25,7 @@ const EC: RangeInclusive<u64> = 224..=521;
 const AES: RangeInclusive<u64> = 16..=32;
 const ML_DSA: RangeInclusive<u64> = 1312..=2592;
 
-/// The listed mechanisms. Each row has mechanisms with the same key sizes and flags.
+/// The listed mechanisms. Each row has a group of mechanisms, their range of key sizes, and their flags.
 #[rustfmt::skip]
 const LISTED: &[(&[M], RangeInclusive<u64>, u64)] = &[
     (&[M::RSA_PKCS_KEY_PAIR_GEN], RSA, PAIR),

@@ -1,4 +1,5 @@
-//! Connects to clusters during `C_Initialize`, as AWS's library does, which fails there if no HSM responds.
+//! Connects to clusters during `C_Initialize`, as AWS CloudHSM's library does. With that library,
+//! `C_Initialize` fails if no HSM responds.
 
 use strongroom_client::Client;
 use strongroom_model::{Error, Profile, ProfileSettings, Quirk, Result, ReturnCode};
@@ -12,10 +13,13 @@ pub(crate) struct Startup {
 }
 
 impl Startup {
-    /// Connects to the cluster if its configuration or its quirks require a connection in `C_Initialize`.
+    /// Connects to the cluster if the client's option `connect_at_initialize` or the cluster's
+    /// [`Quirk::ConnectAtInitialize`] requires that.
     pub(crate) fn probe(client: &Client) -> Self {
         let config = client.config();
         let mut expected = config.local_profile();
+        // A configuration file in AWS's format sets this option, so assume the `cloudhsm` profile until a
+        // node reports the actual one.
         if config.connect_at_initialize && expected.profile != Profile::CloudHsm {
             expected = ProfileSettings::of(Profile::CloudHsm);
         }
@@ -28,7 +32,7 @@ impl Startup {
             Err(error) => error,
         };
 
-        // The message names the setting that has required the connection.
+        // The message points to the setting that required the connection, so that the user can turn it off.
         let failure = if config.connect_at_initialize {
             let message = format!("{error}; the client's option connect_at_initialize can be set to false");
             Error::new(ReturnCode::GENERAL_ERROR, message)

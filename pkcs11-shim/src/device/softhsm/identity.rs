@@ -1,6 +1,7 @@
 //! The names and versions that SoftHSM reports, which scripts match in their PKCS#11 URIs.
 //!
-//! Only the library's description reveals that the module is Strongroom. With `--strict`, it's SoftHSM's too.
+//! Only the library's description reveals that the module is Strongroom. In strict mode
+//! (`strongroom softhsm on --strict`), the module reports SoftHSM's description too.
 
 use cryptoki_sys::{CK_INFO, CK_SLOT_INFO, CK_TOKEN_INFO, CK_VERSION, CKF_REMOVABLE_DEVICE};
 
@@ -35,8 +36,8 @@ pub(super) fn describe_slot(slot: &DirectorySlot, info: &mut CK_SLOT_INFO) {
     }
 }
 
-/// Replaces the names and versions in the result of `C_GetTokenInfo` with SoftHSM's. `describe_twin` can
-/// override the versions, but not the names.
+/// Replaces the names and versions in the result of `C_GetTokenInfo` with SoftHSM's. `describe_twin` applies
+/// the values of another HSM that the slot imitates. It can override the versions, but not the names.
 pub(super) fn describe_token(info: &mut CK_TOKEN_INFO, describe_twin: impl FnOnce(&mut CK_TOKEN_INFO)) {
     info.hardwareVersion = VERSION;
     info.firmwareVersion = VERSION;

@@ -1,7 +1,7 @@
-//! Loads the module's configuration.
+//! Loads the module's configuration, from a file that the application specifies or that a search finds.
 //!
 //! Servers often clear the environment of their forked workers, or run the workers as another user. Such a
-//! worker keeps its parent's configuration, because a new search could find a different cluster.
+//! worker reuses its parent's configuration, because a new search could find a different cluster.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -22,13 +22,13 @@ static LATEST: Mutex<Option<Arc<LoadedConfig>>> = Mutex::new(None);
 /// A configuration, and the circumstances in which it was chosen.
 struct LoadedConfig {
     config: Config,
-    /// The file, and the step of the search order that found it.
+    /// The file's path, and the step of the search that found the file.
     choice: Choice,
     /// The ID of the process that loaded the configuration.
     pid: u32,
     /// The result of [`explicit_environment`] when the configuration was loaded.
     environment: [Option<OsString>; 2],
-    /// The environment variables that the successful search step reads, and that were set.
+    /// The environment variables that led the search to this file.
     deciding_variables: Vec<&'static str>,
 }
 
@@ -43,7 +43,8 @@ pub(crate) fn load(explicit_path: Option<&Path>) -> Result<Config, ConfigError> 
     Ok(lock(&LATEST).insert(loaded).config.clone())
 }
 
-/// Returns the configuration that `C_Initialize` would use without arguments, and doesn't apply it.
+/// Returns the configuration that `C_Initialize` would use without arguments. Unlike [`load`], this neither
+/// applies the log settings nor stores the configuration in [`LATEST`].
 pub(crate) fn preview() -> Result<Config, ConfigError> {
     Ok(resolve(library_name::bound_config_path().as_deref())?.config.clone())
 }
@@ -63,6 +64,7 @@ fn resolve(explicit_path: Option<&Path>) -> Result<Arc<LoadedConfig>, ConfigErro
 
     match LoadedConfig::read(explicit_path) {
         // Some applications clear their environment without forking, so the search no longer finds the file.
+        // Fall back to the configuration that this process loaded before.
         Err(error @ (ConfigError::NotFound { .. } | ConfigError::NoAddress { .. })) => latest.ok_or(error),
         loaded => loaded.map(Arc::new),
     }
@@ -90,27 +92,28 @@ impl LoadedConfig {
         if self.choice.step == Step::Argument { Some(&self.choice.path) } else { None }
     }
 
-    /// Returns whether this process is a forked child that must keep this configuration: the child hasn't
-    /// chosen another, and has lost the variables or the file permissions that it needs to load this one.
+    /// Returns whether this process is a forked child that must reuse this configuration. That is the case if
+    /// the child hasn't chosen another configuration, and has lost the environment variables or the file
+    /// permissions that it needs to load this one.
     fn must_be_inherited(&self) -> bool {
         if std::process::id() == self.pid {
             return false;
         }
 
         let environment = explicit_environment();
-        let is_unset = environment == [None, None];
-        if is_unset && self.deciding_variables.iter().any(|name| variable(name).is_none()) {
+        let is_environment_unset = environment == [None, None];
+        if is_environment_unset && self.deciding_variables.iter().any(|name| variable(name).is_none()) {
             return true;
         }
 
-        let has_made_no_choice = is_unset || environment == self.environment;
-        has_made_no_choice && self.files().any(is_permission_denied)
+        let has_chosen_another = !is_environment_unset && environment != self.environment;
+        !has_chosen_another && self.files().any(is_permission_denied)
     }
 
     /// Returns the paths of the configuration file, and of the certificates and keys that it refers to.
     fn files(&self) -> impl Iterator<Item = &Path> {
-        let tls = self.config.clusters.iter().filter_map(|cluster| Some(cluster.tls.as_ref()?.files()));
-        let tls_paths = tls.flat_map(|files| {
+        let tls_files = self.config.clusters.iter().filter_map(|cluster| Some(cluster.tls.as_ref()?.files()));
+        let tls_paths = tls_files.flat_map(|files| {
             files.own.iter().flat_map(|(certificate, key)| [certificate, key]).chain([&files.ca])
         });
         tls_paths.chain([&self.choice.path]).map(|path| path.as_path())

@@ -1,7 +1,8 @@
 //! The PKCS#11 functions that log in and out, initialize a token, and set PINs.
 //!
 //! A PIN has the form `user:password`, and is split at the first colon. A PIN without a colon is the password
-//! of the role's default user. In SoftHSM mode, the whole PIN is always the default user's password.
+//! of the role's default user. In SoftHSM mode ([`token_directory`]), the whole PIN is always the default
+//! user's password.
 
 use cryptoki_sys::{CK_SLOT_ID, CK_USER_TYPE, CKU_CONTEXT_SPECIFIC, CKU_SO, CKU_USER};
 use strongroom_client::pin::{exact, split_pin, without_mark};
@@ -18,10 +19,11 @@ use crate::sync::lock;
 use crate::token_directory::{self, token};
 
 /// The maximum length of a PIN in bytes: a user's name, a colon and a password.
-pub(crate) const MAX_PIN: usize = UserName::MAX_LEN + 1 + limits::MAX_PASSWORD;
+pub(crate) const MAX_PIN_LEN: usize = UserName::MAX_LEN + 1 + limits::MAX_PASSWORD;
 /// The name of the officer that `C_InitToken` creates.
 const OFFICER: &str = "admin";
-/// The environment variable that simulates input on a twin's PIN pad. `strongroom run` sets it.
+/// The environment variable that simulates input on the PIN pad of an imitated device. `strongroom run` sets
+/// it.
 const PIN_PAD_VARIABLE: &str = "STRONGROOM_PIN";
 
 /// A user's name and password. Without a name, the password is that of the role's default user.
@@ -29,7 +31,7 @@ type Credentials = (Option<UserName>, Blob);
 
 /// Implements `C_Login`.
 pub(crate) fn login(session: &Session, user: CK_USER_TYPE, pin: InBytes<'_>) -> Result<()> {
-    log_in(session, user, || Pin(&entered_pin(session, &pin)?).into_parts(ReturnCode::PIN_INCORRECT))
+    log_in_as(session, user, || Pin(&entered_pin(session, &pin)?).into_credentials(ReturnCode::PIN_INCORRECT))
 }
 
 /// Implements `C_LoginUser`. With a user name, the PIN is only the password. With an empty name, the PIN has
@@ -40,11 +42,11 @@ pub(crate) fn login_user(
     pin: InBytes<'_>,
     name: InBytes<'_>,
 ) -> Result<()> {
-    log_in(session, user, || {
+    log_in_as(session, user, || {
         let entered = entered_pin(session, &pin)?;
         let name = name.bytes()?;
         if name.is_empty() {
-            return Pin(&entered).into_parts(ReturnCode::PIN_INCORRECT);
+            return Pin(&entered).into_credentials(ReturnCode::PIN_INCORRECT);
         }
 
         let name = std::str::from_utf8(name)
@@ -52,13 +54,14 @@ pub(crate) fn login_user(
             .and_then(|name| name.parse().ok())
             .ok_or_else(|| Error::new(ReturnCode::PIN_INCORRECT, "the user's name is invalid"))?;
 
-        // A PIN from the PIN pad's environment variable usually starts with `name:`.
+        // With a NULL PIN, the input comes from the PIN pad's environment variable. That value usually starts
+        // with `name:`, which isn't part of the password.
         let password = if pin.is_null() { Pin(&entered).without_name(Some(&name)) } else { entered };
         Ok((Some(name), password))
     })
 }
 
-/// Returns the PIN for a login. If the application passes NULL and the slot's twin has a PIN pad, the PIN
+/// Returns the PIN for a login. If the application passes NULL and the imitated device has a PIN pad, the PIN
 /// comes from [`PIN_PAD_VARIABLE`].
 ///
 /// # Errors
@@ -77,8 +80,9 @@ fn entered_pin(session: &Session, pin: &InBytes<'_>) -> Result<Blob> {
     Ok(Blob::from(Pin::within_limit(&entry, ReturnCode::PIN_INCORRECT)?.0))
 }
 
-/// Logs in as the given user type. `credentials` is called only after the user type has been validated.
-fn log_in(
+/// Does the work of `C_Login` and `C_LoginUser`. `credentials` is called only after the user type has been
+/// validated.
+fn log_in_as(
     session: &Session,
     user_type: CK_USER_TYPE,
     credentials: impl FnOnce() -> Result<Credentials>,
@@ -101,8 +105,8 @@ fn log_in(
 
     let slot = session.slot();
     let _login_guard = lock(&slot.login_lock);
-    // In a forked child, the inherited login may have ended with the parent. Renewing the ticket reveals
-    // that.
+    // In a forked child, the inherited login may have ended with the parent. Renew the ticket, which is the
+    // client's proof of that login, so that the check below doesn't see a login that has ended.
     session.client().renew_if_due();
     check_logged_out(slot, role, name.as_ref())?;
     if role == Role::Admin {
@@ -118,20 +122,22 @@ fn log_in(
         return Err(error);
     }
 
-    token::record_login(slot, Some((role, &password)));
+    token::record_login(slot, role, &password);
+    // The client has sent the request itself, so add it to the call's recording here.
     let login_without_password = Login { role, user: name.clone(), password: Blob::new() };
     call_details::record_request(session, &Request::Login(login_without_password), &[], None);
     slot.set_user(Some((role, name)));
 
-    // If another thread closed the slot's last session during the request, that thread found no login to end.
+    // Closing a slot's last session logs the user out. If another thread did that during the request, it
+    // found no login yet, so this thread must log out instead.
     if log_out_if_no_sessions(slot) {
         return Err(closed_concurrently());
     }
     Ok(())
 }
 
-/// Handles a `CKU_CONTEXT_SPECIFIC` login, which authorizes one use of the active operation's key. Only the
-/// user who is logged in can do that.
+/// Handles a `CKU_CONTEXT_SPECIFIC` login, which authorizes one use of the active operation's key. The
+/// credentials must be those of the user who is logged in.
 fn authenticate_for_operation(session: &Session, name: Option<UserName>, password: Blob) -> Result<()> {
     let Some(key) = lock(&session.operations).key_needing_login() else {
         let message = "no active operation needs an authentication of its own";
@@ -158,7 +164,7 @@ pub(crate) fn logout(session: &Session) -> Result<()> {
 
     let result = session.client().logout();
     slot.set_user(None);
-    token::record_login(slot, None);
+    token::record_logout(slot);
     result
 }
 
@@ -180,7 +186,7 @@ fn log_out_if_no_sessions(slot: &Slot) -> bool {
         // The logout fails if the user is already logged out, which is the state that we want.
         let _ = client.logout();
         slot.set_user(None);
-        token::record_login(slot, None);
+        token::record_logout(slot);
     }
     true
 }
@@ -214,14 +220,16 @@ pub(crate) fn init_token(
     client.send(&Request::InitToken { password, label }, SendOptions::default())?;
     slot.clear_cache();
 
-    // The probe refreshes the client's copy of the token information for the application's next call.
+    // Refresh the client's copy of the token information, so that the application's next call sees the
+    // change.
     client.probe()?;
     Ok(())
 }
 
 /// Implements `C_InitPIN`.
 pub(crate) fn init_pin(session: &Session, pin: InBytes<'_>) -> Result<()> {
-    let (user, password) = Pin::read(&pin, ReturnCode::PIN_LEN_RANGE)?.into_parts(ReturnCode::PIN_INVALID)?;
+    let (user, password) =
+        Pin::read(&pin, ReturnCode::PIN_LEN_RANGE)?.into_credentials(ReturnCode::PIN_INVALID)?;
     if session.slot().role() != Some(Role::Admin) {
         return Err(Error::new(
             ReturnCode::USER_NOT_LOGGED_IN,
@@ -245,7 +253,7 @@ pub(crate) fn set_pin(session: &Session, old: InBytes<'_>, new: InBytes<'_>) -> 
     let slot = session.slot();
     let _login_guard = lock(&slot.login_lock);
     let role = slot.role().unwrap_or(Role::CryptoUser);
-    let (user, old_password) = old.into_parts(ReturnCode::PIN_INCORRECT)?;
+    let (user, old_password) = old.into_credentials(ReturnCode::PIN_INCORRECT)?;
     let new_password = new.without_name(user.as_ref());
 
     token::track_pin_check(slot, role, || {
@@ -253,7 +261,11 @@ pub(crate) fn set_pin(session: &Session, old: InBytes<'_>, new: InBytes<'_>) -> 
         session.client().set_pin(session.handle(), login, new_password.clone())
     })?;
 
-    token::record_login(slot, slot.role().map(|role| (role, &*new_password)));
+    // SoftHSM mode keeps the PIN of the current login, if there is one. Replace it with the new PIN.
+    match slot.role() {
+        Some(role) => token::record_login(slot, role, &new_password),
+        None => token::record_logout(slot),
+    }
     refresh_token_info(session);
     Ok(())
 }
@@ -282,8 +294,8 @@ fn refresh_token_info(session: &Session) {
 /// A PIN from the application.
 ///
 /// The module strips a byte-order mark only in front of a user's name, which can't contain one. It sends the
-/// password unchanged, because only the node can decide in a single login attempt whether a trailing newline
-/// is part of the password (`crates/crypto/src/password/mod.rs`).
+/// password unchanged. A trailing newline may or may not be part of the password, and only the node can
+/// decide that within a single login attempt (`crates/crypto/src/password/mod.rs`).
 struct Pin<'a>(&'a [u8]);
 
 impl<'a> Pin<'a> {
@@ -291,7 +303,7 @@ impl<'a> Pin<'a> {
     ///
     /// # Errors
     ///
-    /// `CKR_ARGUMENTS_BAD` for a null pointer, and `too_long_code` for more than [`MAX_PIN`] bytes.
+    /// `CKR_ARGUMENTS_BAD` for a null pointer, and `too_long_code` for more than [`MAX_PIN_LEN`] bytes.
     fn read(pin: &InBytes<'a>, too_long_code: ReturnCode) -> Result<Self> {
         if pin.is_null() {
             return Err(Error::new(
@@ -303,8 +315,8 @@ impl<'a> Pin<'a> {
     }
 
     fn within_limit(pin: &'a [u8], too_long_code: ReturnCode) -> Result<Self> {
-        if pin.len() > MAX_PIN {
-            return Err(Error::new(too_long_code, format!("a PIN has at most {MAX_PIN} bytes")));
+        if pin.len() > MAX_PIN_LEN {
+            return Err(Error::new(too_long_code, format!("a PIN has at most {MAX_PIN_LEN} bytes")));
         }
         Ok(Self(pin))
     }
@@ -314,7 +326,7 @@ impl<'a> Pin<'a> {
     /// # Errors
     ///
     /// `invalid_name_code` if the text before the colon isn't a valid user name.
-    fn into_parts(self, invalid_name_code: ReturnCode) -> Result<Credentials> {
+    fn into_credentials(self, invalid_name_code: ReturnCode) -> Result<Credentials> {
         if token_directory::is_enabled() {
             return Ok((None, exact(self.0)));
         }
@@ -327,7 +339,7 @@ impl<'a> Pin<'a> {
     ///
     /// `CKR_PIN_INVALID` if the PIN names a user other than [`OFFICER`].
     fn into_officer_password(self) -> Result<Blob> {
-        let (name, password) = self.into_parts(ReturnCode::PIN_INVALID)?;
+        let (name, password) = self.into_credentials(ReturnCode::PIN_INVALID)?;
         if name.is_some_and(|name| name.as_str() != OFFICER) {
             let message = format!(
                 "the officer of a new token is {OFFICER:?}; the PIN must be {OFFICER}:password, or a password \
@@ -338,7 +350,8 @@ impl<'a> Pin<'a> {
         Ok(password)
     }
 
-    /// Returns the PIN as a password. If the PIN starts with `name` and a colon, that prefix is removed.
+    /// Returns the PIN as a password. If the PIN starts with `name` and a colon, that prefix is removed,
+    /// except in SoftHSM mode.
     fn without_name(self, name: Option<&UserName>) -> Blob {
         if token_directory::is_enabled() {
             return exact(self.0);
@@ -360,7 +373,7 @@ mod tests {
     use super::*;
 
     fn parts(pin: &str) -> Result<(Option<String>, String)> {
-        let (name, password) = Pin(pin.as_bytes()).into_parts(ReturnCode::PIN_INCORRECT)?;
+        let (name, password) = Pin(pin.as_bytes()).into_credentials(ReturnCode::PIN_INCORRECT)?;
         Ok((name.map(String::from), String::from_utf8(password.to_vec()).unwrap()))
     }
 
@@ -406,7 +419,7 @@ mod tests {
             Pin::read(&none, ReturnCode::PIN_LEN_RANGE).err().map(|error| error.code),
             Some(ReturnCode::ARGUMENTS_BAD)
         );
-        let long = vec![b'x'; MAX_PIN + 1];
+        let long = vec![b'x'; MAX_PIN_LEN + 1];
         // SAFETY: The pointer and the length are those of a vector that outlives the wrapper.
         let long = unsafe { InBytes::new(long.as_ptr(), crate::abi::ulong(long.len())) };
         assert_eq!(

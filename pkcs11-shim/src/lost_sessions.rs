@@ -1,5 +1,5 @@
-//! Closes sessions when a fault plan removes the token or restarts the HSM, and records why each was closed,
-//! so that later errors can name the cause.
+//! Closes sessions when a fault plan, which injects failures for tests, removes the token or restarts the
+//! HSM. The cause is recorded for each of these *lost* sessions, so that later errors can report it.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -31,8 +31,8 @@ pub(crate) enum LossCause {
 pub(crate) struct LostSessions {
     /// The session handles and their causes, newest first.
     causes: Mutex<VecDeque<(u64, LossCause)>>,
-    /// Held while a thread checks for a removal and closes the sessions. Without this lock, a session that
-    /// another thread opened in the meantime would be closed too.
+    /// Held while a thread checks for a removal and closes the sessions. A thread that wants to open a
+    /// session in the meantime waits for this lock, because its new session would otherwise be closed too.
     check_lock: Mutex<()>,
 }
 
@@ -82,8 +82,9 @@ pub(crate) fn close_all(module: &Module, slot: &Arc<Slot>, cause: LossCause) {
 /// If this call closes the sessions, it returns `CKR_DEVICE_REMOVED` while the token is still absent, and
 /// `CKR_SESSION_HANDLE_INVALID` once the token is back. It succeeds if another thread has closed them first.
 #[cold]
-pub(crate) fn check_removal(module: &Module, slot: &Arc<Slot>, client: &Client) -> Result<()> {
+pub(crate) fn close_if_removed(module: &Module, slot: &Arc<Slot>, client: &Client) -> Result<()> {
     let _check_guard = lock(&slot.lost_sessions.check_lock);
+    // Another thread may have done the check while this one waited for the lock.
     if !client.needs_removal_check() {
         return Ok(());
     }
@@ -102,13 +103,14 @@ pub(crate) fn check_removal(module: &Module, slot: &Arc<Slot>, client: &Client) 
 /// new session together with the old ones.
 pub(crate) fn before_new_session(module: &Module, slot: &Arc<Slot>, client: &Client) {
     // A remote client learns of a removal only through requests, and it sends none while it has no sessions.
+    // It may therefore have missed a removal, so force a check.
     if !slot.has_sessions() {
         client.renew_removal_check();
     }
 
     if client.needs_removal_check() {
         // An error here concerns only the old sessions, so it must not fail `C_OpenSession`.
-        let _ = check_removal(module, slot, client);
+        let _ = close_if_removed(module, slot, client);
     }
 }
 
@@ -116,6 +118,6 @@ pub(crate) fn before_new_session(module: &Module, slot: &Arc<Slot>, client: &Cli
 #[cold]
 pub(crate) fn after_device_removed(module: &Module, slot: &Arc<Slot>, client: &Client) {
     client.renew_removal_check();
-    // The application gets the node's error, so the result of the check isn't needed.
-    let _ = check_removal(module, slot, client);
+    // The caller returns the node's error to the application, so this call's error isn't needed.
+    let _ = close_if_removed(module, slot, client);
 }

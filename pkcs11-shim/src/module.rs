@@ -19,6 +19,7 @@ use crate::slot::other_slots::OtherSlot;
 use crate::sync::{HandleHasher, read, write};
 use crate::{device, library_name, login, state, token_directory};
 
+/// The number of shards in the session table.
 const SHARD_COUNT: usize = 64;
 
 /// The state that exists from `C_Initialize` to `C_Finalize`.
@@ -39,23 +40,24 @@ impl Module {
     ///
     /// # Errors
     ///
-    /// `CKR_GENERAL_ERROR` if a twin's file can't be used, or if every cluster must be reachable during
-    /// `C_Initialize` and none is.
+    /// `CKR_GENERAL_ERROR` if the file that describes an imitated device can't be used, or if every cluster
+    /// must be reachable during `C_Initialize` and none is.
     pub(crate) fn new(config_path: Option<Arc<Path>>) -> Result<Self> {
         let slots = match token_directory::mode() {
+            // In SoftHSM mode, the slots come from SoftHSM's token directory instead of a configuration.
             Some(mode) => token_directory::slots(mode)?,
             None => {
                 Slot::from_config(config_path.or_else(|| library_name::bound_config_path().map(Arc::from)))?
             }
         };
-        Ok(Self::with_slots(slots.into_iter().map(Arc::new).collect(), false))
+        Ok(Self::with_slots(slots.into_iter().map(Arc::new).collect()))
     }
 
-    fn with_slots(slots: Vec<Arc<Slot>>, inherited: bool) -> Self {
+    fn with_slots(slots: Vec<Arc<Slot>>) -> Self {
         Self {
             slots: SlotList::new(slots),
             sessions: std::iter::repeat_with(Shard::default).take(SHARD_COUNT).collect(),
-            inherited: AtomicBool::new(inherited),
+            inherited: AtomicBool::new(false),
         }
     }
 
@@ -64,16 +66,19 @@ impl Module {
         self.slots.get()
     }
 
-    /// Appends a new spare slot in SoftHSM mode, if `C_InitToken` has created a token in the last spare slot.
-    pub(crate) fn add_spare_slot(&self) {
+    /// In SoftHSM mode, the last slot is a *spare slot* with an uninitialized token. Appends a new spare slot
+    /// if `C_InitToken` has used that one.
+    pub(crate) fn add_spare_slot_if_needed(&self) {
         self.slots.push_with(token_directory::next_spare);
     }
 
-    /// Returns the slot with this ID, or with this alias for callers that can't hold a 64-bit ID.
+    /// Returns the slot with this ID. Also accepts the slot's alias, a smaller number for applications that
+    /// can't hold a 64-bit ID.
     ///
     /// # Errors
     ///
-    /// `CKR_SLOT_ID_INVALID` if there is no such slot, and [`OtherSlot::error`] for a slot of a fault plan.
+    /// `CKR_SLOT_ID_INVALID` if there is no such slot, and [`OtherSlot::error`] for one of the unusable slots
+    /// that a fault plan can add.
     pub(crate) fn slot(&self, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
         let found = self.slots().iter().find(|slot| [slot.id(), slot_alias(slot.id())].contains(&widen(id)));
         found.ok_or_else(|| match OtherSlot::from_id(id) {
@@ -102,7 +107,7 @@ impl Module {
     ) -> Result<()> {
         output.check_not_null()?;
 
-        let handle = self.unused_handle(next_number);
+        let handle = self.unused_handle(next_session_number);
         let session = Arc::new(Session::open(self.slot(slot)?, call, handle)?);
         lost_sessions::before_new_session(self, session.slot(), session.client());
 
@@ -170,7 +175,7 @@ impl Module {
 
     /// Clears [`Self::is_inherited`] and returns its previous value, which is true only for the first
     /// `C_Initialize` in a forked child.
-    pub(crate) fn take_inherited(&self) -> bool {
+    pub(crate) fn clear_inherited(&self) -> bool {
         self.inherited.swap(false, Ordering::AcqRel)
     }
 
@@ -182,7 +187,7 @@ impl Module {
     }
 
     /// Releases the locks of [`Self::before_fork`] in the parent process.
-    pub(crate) fn after_fork(&self) {
+    pub(crate) fn after_fork_in_parent(&self) {
         for client in self.existing_clients() {
             client.after_fork_parent();
         }
@@ -191,10 +196,11 @@ impl Module {
     /// Creates a forked child's module, with the parent's slots and sessions but with its own connections.
     pub(crate) fn for_forked_child(parent: &Self) -> Self {
         let slots: Vec<_> = parent.slots().iter().map(|slot| Arc::new(slot.for_forked_child())).collect();
-        let child = Self::with_slots(slots, true);
+        let child = Self { inherited: AtomicBool::new(true), ..Self::with_slots(slots) };
 
         for (parent_shard, child_shard) in parent.sessions.iter().zip(&child.sessions) {
-            // A shard that was locked during the fork stays locked forever in the child.
+            // A shard that was locked during the fork stays locked forever in the child, so its sessions
+            // aren't inherited.
             let Ok(parent_sessions) = parent_shard.0.try_read() else { continue };
             let sessions = parent_sessions.iter().filter_map(|(handle, session)| {
                 let slot = child.slots().get(session.slot().index())?;
@@ -211,11 +217,11 @@ impl Module {
 
     /// Returns a handle for a new session.
     ///
-    /// Where handles have 32 bits, they wrap around and skip 0 and the handles in use. An application that
-    /// opens a session for each request can exhaust 32 bits within days.
-    fn unused_handle(&self, mut next_number: impl FnMut() -> u64) -> u64 {
+    /// An application that opens a session for each request can exhaust 32 bits within days. So if `CK_ULONG`
+    /// has 32 bits, the handles wrap around, and then skip 0 and the handles that are in use.
+    fn unused_handle(&self, mut next_session_number: impl FnMut() -> u64) -> u64 {
         loop {
-            let number = next_number();
+            let number = next_session_number();
             let handle = if IS_NARROW { number & u64::from(u32::MAX) } else { number };
             let has_wrapped = handle != number;
             if !has_wrapped || (handle != 0 && !read(&self.shard(handle).0).contains_key(&handle)) {
@@ -252,20 +258,24 @@ fn close(session: &Session) {
     }
 }
 
-/// Returns the number of a new session. The first two billion numbers are below 2^32, because some
+/// Returns the number of a new session. At least the first two billion numbers are below 2^32, because some
 /// applications store session handles in 32 bits.
-fn next_number() -> u64 {
-    static NEXT: AtomicU64 = AtomicU64::new(0);
-    if NEXT.load(Ordering::Relaxed) == 0 {
+fn next_session_number() -> u64 {
+    const UNSET: u64 = 0;
+    static NEXT: AtomicU64 = AtomicU64::new(UNSET);
+
+    if NEXT.load(Ordering::Relaxed) == UNSET {
         // The exchange fails if another thread has just set the start value, and any start value will do.
-        let _ = NEXT.compare_exchange(0, random_start(), Ordering::Relaxed, Ordering::Relaxed);
+        let _ = NEXT.compare_exchange(UNSET, random_start(), Ordering::Relaxed, Ordering::Relaxed);
     }
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
-/// Returns a random first session number from 1 to 2^31, so that a handle from another process is invalid.
+/// Returns a random first session number from 1 to 2^31. A handle from another process is then unlikely to be
+/// valid in this one.
 fn random_start() -> u64 {
-    (RandomState::new().hash_one(std::process::id()) >> 33) + 1
+    const RANDOM_BITS: u32 = 31;
+    (RandomState::new().hash_one(std::process::id()) >> (u64::BITS - RANDOM_BITS)) + 1
 }
 
 #[cfg(test)]
@@ -274,7 +284,7 @@ mod tests {
 
     #[test]
     fn session_handles_of_32_bits_wrap_around_and_skip_zero() {
-        let (module, mut numbers) = (Module::with_slots(Vec::new(), false), 0xffff_ffff..);
+        let (module, mut numbers) = (Module::with_slots(Vec::new()), 0xffff_ffff..);
         let handles = [(); 2].map(|()| module.unused_handle(|| numbers.next().unwrap()));
         assert_eq!(handles, [0xffff_ffff, if IS_NARROW { 1 } else { 1 << 32 }]);
     }

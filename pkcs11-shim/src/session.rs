@@ -1,4 +1,6 @@
-//! A PKCS#11 session: its active operations, and how it sends requests to the cluster.
+//! A PKCS#11 session: its active operations, and how it sends requests to the nodes of the slot's cluster.
+//!
+//! Requests pass through the slot's [`Device`], which imitates another vendor's library.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -32,16 +34,18 @@ pub(crate) struct Session {
     /// The search that `C_FindObjectsInit` has started.
     pub(crate) search: Mutex<Option<Search>>,
     /// The key for which a `CKU_CONTEXT_SPECIFIC` login allows one use, and the node that accepted the login.
-    authenticated: Mutex<Option<(Handle, NodeId)>>,
-    /// The errors that the slot's twin will return from the next call of an active operation.
-    pub(crate) deferred: Mutex<DeferredRejections>,
+    context_login: Mutex<Option<(Handle, NodeId)>>,
+    /// The errors that the imitated device reports not in an `Init` function, but in the operation's next
+    /// call.
+    pub(crate) deferred_rejections: Mutex<DeferredRejections>,
     /// Prefetched bytes for `C_GenerateRandom`.
     pub(crate) random: Mutex<RandomBlock>,
-    /// When the session's last watched call returned, or else when the session was opened. Fault plans
-    /// measure the idle time from here.
+    /// When the session's last call returned, or else when the session was opened. Fault plans measure the
+    /// session's idle time from here. It's updated only while a fault plan or a recording is active.
     pub(crate) last_call: Mutex<Instant>,
-    /// Whether a fault hit the last call that the daemon was notified of. If that call sent no request, the
-    /// node keeps the fault for the session's next request, until another notification replaces the fault.
+    /// Whether a fault plan injected a fault into the last call that the daemon was notified of. If that call
+    /// sent no request, the node would apply the fault to the session's next request. The next call must
+    /// therefore notify the daemon too, which replaces the pending fault.
     pub(crate) had_fault: AtomicBool,
     /// Whether a node may hold session objects or multi-part operations of this session.
     has_node_state: AtomicBool,
@@ -69,8 +73,8 @@ impl Session {
             return Err(Error::new(ReturnCode::SESSION_PARALLEL_NOT_SUPPORTED, message));
         }
 
-        // The device depends on the cluster's profile, and a remote cluster's profile is unknown until a
-        // probe.
+        // The device depends on the cluster's profile. A remote cluster's profile is unknown until a node has
+        // reported it, so contact a node before the device checks the call.
         let client = slot.client()?;
         if client.cluster().is_none() {
             client.probe()?;
@@ -96,8 +100,8 @@ impl Session {
             read_write,
             operations: Mutex::new(operations),
             search: Mutex::default(),
-            authenticated: Mutex::default(),
-            deferred: Mutex::default(),
+            context_login: Mutex::default(),
+            deferred_rejections: Mutex::default(),
             random: Mutex::default(),
             last_call: Mutex::new(Instant::now()),
             had_fault: AtomicBool::new(false),
@@ -153,15 +157,19 @@ impl Session {
     }
 
     /// Sends a request without passing it through the device. Devices call this after adapting a request.
-    pub(crate) fn send_unchanged(&self, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
+    pub(crate) fn send_without_device(
+        &self,
+        request: &Request,
+        options: SendOptions<'_>,
+    ) -> Result<NodeResponse> {
         if request.leaves_session_state() {
             self.has_node_state.store(true, Ordering::SeqCst);
         }
         let request = &*self.slot.to_cluster_request(request)?;
         let mut result = self.client.send(request, options);
 
-        // New objects are registered before the cleanup, so that the cleanup also removes their handles if
-        // another thread has closed the session.
+        // If another thread has closed the session, the cleanup below deletes the new objects. Register them
+        // first, so that the cleanup also removes their handles.
         if let Ok(reply) = &mut result {
             let creator = if request.leaves_session_state() { Some(self.handle) } else { None };
             for object in reply.response.objects_mut() {
@@ -177,7 +185,7 @@ impl Session {
         Ok(reply)
     }
 
-    /// Sends a request like [`Self::send`], for callers that don't need to know which node has responded.
+    /// Like [`Self::send`], but without long data or a destination. Returns only the response, not the node.
     ///
     /// # Errors
     ///
@@ -192,15 +200,15 @@ impl Session {
     ///
     /// The same errors as a login, such as `CKR_PIN_INCORRECT`.
     pub(crate) fn authenticate_for(&self, key: Handle, password: Blob) -> Result<()> {
-        *lock(&self.authenticated) = None;
+        *lock(&self.context_login) = None;
         let reply = self.send(Route::Of(key), &Request::Confirm { key, password }, &[], None)?;
-        *lock(&self.authenticated) = Some((key, reply.node));
+        *lock(&self.context_login) = Some((key, reply.node));
         Ok(())
     }
 
     /// Returns whether the user has authenticated for `key` since the key was last used.
     pub(crate) fn is_authenticated_for(&self, key: Handle) -> bool {
-        lock(&self.authenticated).is_some_and(|(authenticated, _)| authenticated == key)
+        lock(&self.context_login).is_some_and(|(login_key, _)| login_key == key)
     }
 
     /// Consumes the `CKU_CONTEXT_SPECIFIC` login for the request's key, if there is one, and returns the
@@ -212,7 +220,7 @@ impl Session {
             _ => return None,
         };
 
-        let (key, node) = lock(&self.authenticated).take_if(|(authenticated, _)| *authenticated == key)?;
+        let (key, node) = lock(&self.context_login).take_if(|(login_key, _)| *login_key == key)?;
         Some(Route::Authenticated { key, node })
     }
 
@@ -284,8 +292,9 @@ impl Session {
         }
     }
 
-    /// Copies the session for a forked child, without the parts that were locked during the fork. When the
-    /// child closes its copy, the parent's session objects stay.
+    /// Copies the session for a forked child, except for any state that was locked during the fork. Closing
+    /// the copy doesn't destroy the parent's session objects. Returns `None` if `slot` has no client, or
+    /// rejects another session.
     pub(crate) fn for_forked_child(&self, slot: &Arc<Slot>) -> Option<Self> {
         let operations = match self.operations.try_lock() {
             Ok(mut operations) => std::mem::take(&mut *operations).for_forked_child(),
@@ -295,12 +304,13 @@ impl Session {
         slot.register_session(self.read_write).ok()?;
 
         let search = self.search.try_lock().ok().and_then(|mut search| search.take());
-        let deferred = self.deferred.try_lock().map(|deferred| deferred.clone()).unwrap_or_default();
+        let deferred =
+            self.deferred_rejections.try_lock().map(|deferred| deferred.clone()).unwrap_or_default();
         let last_call = self.last_call.try_lock().map_or_else(|_| Instant::now(), |last_call| *last_call);
 
         Some(Self {
             search: Mutex::new(search),
-            deferred: Mutex::new(deferred),
+            deferred_rejections: Mutex::new(deferred),
             last_call: Mutex::new(last_call),
             is_inherited: true,
             ..Self::new(self.handle, slot.clone(), client, self.read_write, operations)
@@ -313,8 +323,8 @@ pub(crate) fn closed_concurrently() -> Error {
     Error::new(ReturnCode::SESSION_CLOSED, "another thread closed the session in the meantime")
 }
 
-/// Implements `C_GetSessionValidationFlags` (PKCS#11 3.2, section 5.6). Strongroom has no validated
-/// operations, so the flags are always 0.
+/// Implements `C_GetSessionValidationFlags` (PKCS#11 3.2, section 5.6). None of Strongroom's operations is
+/// certified under a validation program such as FIPS 140, so the flags are always 0.
 pub(crate) fn validation_flags(
     kind: CK_SESSION_VALIDATION_FLAGS_TYPE,
     flags: OutPtr<CK_FLAGS>,

@@ -1,8 +1,8 @@
 //! The global state: the [`Module`] that `C_Initialize` creates, and how a forked child inherits it.
 //!
-//! Every call needs the module, and calls must not wait for each other. The state therefore holds several
-//! references to the module, each with its own lock and reference counter. A thread always uses the same
-//! reference.
+//! Every call needs the module, and calls must not wait for each other. Access to the module is therefore
+//! sharded: each shard points to the same module, but has its own lock and reference counter. A thread always
+//! uses the same shard.
 //!
 //! # Forks
 //!
@@ -12,14 +12,14 @@
 //!
 //! 1. While a thread changes state that a child inherits, it holds [`block_forks`] and does no I/O.
 //! 2. Before a fork, [`before_fork`] waits for those threads and keeps new ones out. It does the same for
-//!    threads that change a client's login or nodes (`crates/client/src/fork_safe.rs`).
+//!    threads that change the login or the node list of a slot's client (`crates/client/src/fork_safe.rs`).
 //! 3. After the fork, the parent releases the locks ([`after_fork_in_parent`]).
 //! 4. The child leaves the parent's locks as they are ([`after_fork_in_child`]). It never locks, changes or
 //!    frees the parent's [`ProcessState`].
 //! 5. At its first call, the child detects that it is a new process ([`ForkDetector`]). It creates its own
 //!    `ProcessState`, and copies the parent's slots, sessions and logins ([`Module::for_forked_child`]).
 //! 6. Each slot gets a new client with its own connections (`Client::fork_child`). With its first request,
-//!    the client exchanges the parent's ticket for its own.
+//!    the client exchanges the parent's *ticket*, the proof of the login, for a ticket of its own.
 //!
 //! A fork can bypass step 2: through `clone`, or from a signal handler that interrupts a change. The child
 //! then skips the state that it finds locked, and may have to log in again.
@@ -43,32 +43,33 @@ use crate::module::Module;
 use crate::sync::{lock, read, write};
 use crate::{log, token_directory};
 
-/// The number of references to the module, over which threads are spread.
-const REFERENCE_COUNT: usize = 16;
-/// How often a fork tries to take the lock of [`block_forks`] before it proceeds without the lock.
+/// The number of shards over which threads are spread.
+const SHARD_COUNT: usize = 16;
+/// How many times a fork tries to take the lock of [`block_forks`] before it proceeds without the lock.
 const MAX_FORK_LOCK_ATTEMPTS: u32 = 5000;
 /// The delay between two attempts of a fork to take the lock of [`block_forks`].
 const FORK_LOCK_DELAY: Duration = Duration::from_micros(20);
 /// How long a thread sleeps before it checks again whether another thread has created the process's state.
-const CREATION_DELAY: Duration = Duration::from_micros(20);
+const CREATION_POLL_DELAY: Duration = Duration::from_micros(20);
 
 /// The state of one process. It's never freed, since an application may call the module until it exits.
 struct ProcessState {
     /// Detects that this state belongs to the parent of the current process.
     fork_detector: ForkDetector,
-    references: [ModuleReference; REFERENCE_COUNT],
+    shards: [Shard; SHARD_COUNT],
     /// Serializes `C_Initialize` and `C_Finalize` while they replace the module.
     replace_lock: Mutex<()>,
     /// Held for reading while a thread changes state that a child inherits, and for writing during a fork.
     fork_lock: RwLock<()>,
 }
 
-/// A reference to the module, aligned so that it shares no cache line with the other references.
+/// A separately locked pointer to the module, or `None` while the module isn't initialized. The alignment
+/// keeps shards from sharing a cache line.
 #[repr(align(128))]
-struct ModuleReference(RwLock<Option<Arc<ModuleHandle>>>);
+struct Shard(RwLock<Option<Arc<ModuleHandle>>>);
 
-/// A pointer to the module. Each [`ModuleReference`] wraps its handle in a separate `Arc`, so that threads
-/// don't contend for one reference counter.
+/// A pointer to the module. Each [`Shard`] wraps its own handle in a separate `Arc`, so that threads don't
+/// contend for the module's reference counter.
 pub(crate) struct ModuleHandle(Arc<Module>);
 
 impl Deref for ModuleHandle {
@@ -105,10 +106,10 @@ pub(crate) fn initialize(
     arguments: InitializeArguments,
     notify: impl FnOnce(&Module) -> Result<()>,
 ) -> Result<()> {
-    check_mutex_functions(arguments.mutex_functions)?;
+    check_mutex_functions(arguments.has_mutex_function)?;
     let config_path = config_path_argument(&arguments)?;
 
-    register_fork_handlers();
+    install_process_hooks();
     let state = process_state();
     if let Some(module) = state.module() {
         // The standard requires a forked child to call `C_Initialize`. The first such call succeeds, and
@@ -116,7 +117,8 @@ pub(crate) fn initialize(
         if module.is_inherited() {
             notify(&module)?;
         }
-        return if module.take_inherited() { Ok(()) } else { Err(already_initialized()) };
+        let was_inherited = module.clear_inherited();
+        return if was_inherited { Ok(()) } else { Err(already_initialized()) };
     }
 
     {
@@ -128,6 +130,7 @@ pub(crate) fn initialize(
     // Creating the module reads files, so no lock may be held. If several threads race, the first to take
     // `replace_lock` wins.
     let module = Module::new(config_path)?;
+    // Open the log and the recording now, because a forked worker may lose the permission to open them.
     hold_output_files();
     notify(&module)?;
 
@@ -139,7 +142,8 @@ pub(crate) fn initialize(
     Ok(())
 }
 
-/// Implements `C_Finalize`. Calls that are in progress in other threads finish normally.
+/// Implements `C_Finalize`. Calls that are in progress in other threads finish normally. `has_reserved` is
+/// true if the application has passed a non-null `pReserved`.
 pub(crate) fn finalize(has_reserved: bool) -> Result<()> {
     let state = process_state();
     // This reference keeps the module from being dropped while `replace_lock` is held.
@@ -149,7 +153,7 @@ pub(crate) fn finalize(has_reserved: bool) -> Result<()> {
     }
 
     let _replace_guard = lock(&state.replace_lock);
-    // Another thread may have finalized the module while this thread waited for the lock.
+    // Check again, because another thread may have finalized the module while this one waited for the lock.
     module()?;
     state.publish(None);
     Ok(())
@@ -157,14 +161,14 @@ pub(crate) fn finalize(has_reserved: bool) -> Result<()> {
 
 /// Returns the path of the configuration file that the application passes in `pReserved`, as `config=/path`.
 ///
-/// The standard has no use for `pReserved`, and many clients let their users set it, such as Java through
-/// `nssArgs`. That matters because a Java program can't set environment variables.
+/// A Java program can't set environment variables, so it needs another way to choose a configuration. The
+/// standard has no use for `pReserved`, and many clients let their users set it, as Java does with `nssArgs`.
 fn config_path_argument(arguments: &InitializeArguments) -> Result<Option<Arc<Path>>> {
     if !arguments.has_reserved {
         return Ok(None);
     }
 
-    match arguments.config.as_deref().and_then(path_from_bytes) {
+    match arguments.config_path.as_deref().and_then(path_from_bytes) {
         Some(path) if path.is_absolute() => Ok(Some(path.into())),
         _ => Err(Error::new(
             ReturnCode::ARGUMENTS_BAD,
@@ -192,31 +196,31 @@ impl ProcessState {
     fn new(module: Option<Arc<Module>>) -> *mut Self {
         Box::into_raw(Box::new(Self {
             fork_detector: ForkDetector::new(),
-            references: std::array::from_fn(|_| ModuleReference(RwLock::new(new_handle(module.as_ref())))),
+            shards: std::array::from_fn(|_| Shard(RwLock::new(new_handle(module.as_ref())))),
             replace_lock: Mutex::new(()),
             fork_lock: RwLock::new(()),
         }))
     }
 
     fn module(&self) -> Option<Arc<ModuleHandle>> {
-        read(&self.references[reference_index()].0).clone()
+        read(&self.shards[shard_index()].0).clone()
     }
 
-    /// Replaces the module in all references.
+    /// Replaces the module in all shards.
     fn publish(&self, module: Option<Arc<Module>>) {
         let _fork_guard = read(&self.fork_lock);
-        for reference in &self.references {
-            *write(&reference.0) = new_handle(module.as_ref());
+        for shard in &self.shards {
+            *write(&shard.0) = new_handle(module.as_ref());
         }
     }
 
     /// Returns the parent's module to a forked child.
     ///
-    /// Reads the first reference that isn't locked. `clone` doesn't run the fork handlers, so the child may
-    /// have copied a reference in the locked state.
+    /// Reads the first shard that isn't locked. The `clone` system call doesn't run the fork handlers, so the
+    /// child may have copied a shard in the locked state.
     fn inherited_module(&self) -> Option<Arc<Module>> {
-        let reference = self.references.iter().find_map(|reference| reference.0.try_read().ok())?;
-        reference.as_ref().map(|handle| handle.0.clone())
+        let shard = self.shards.iter().find_map(|shard| shard.0.try_read().ok())?;
+        shard.as_ref().map(|handle| handle.0.clone())
     }
 }
 
@@ -245,12 +249,14 @@ fn try_create_state(expected: *mut ProcessState, parent: Option<&'static Process
 
     let pid = std::process::id();
     let creator = CREATOR.load(Ordering::Acquire);
-    if creator == pid || CREATOR.compare_exchange(creator, pid, Ordering::AcqRel, Ordering::Acquire).is_err()
-    {
-        std::thread::sleep(CREATION_DELAY);
+    let is_creator =
+        creator != pid && CREATOR.compare_exchange(creator, pid, Ordering::AcqRel, Ordering::Acquire).is_ok();
+    if !is_creator {
+        std::thread::sleep(CREATION_POLL_DELAY);
         return;
     }
 
+    // Another thread may have finished creating the state since the caller looked. That state is kept.
     if PROCESS_STATE.load(Ordering::Acquire) == expected {
         let module = parent.and_then(inherit_module);
         PROCESS_STATE.store(ProcessState::new(module), Ordering::Release);
@@ -269,7 +275,7 @@ fn inherit_module(parent: &ProcessState) -> Option<Arc<Module>> {
     Some(Arc::new(Module::for_forked_child(&parent_module)))
 }
 
-/// Storage for the locks that [`before_fork`] takes, until the handler that runs after the fork.
+/// Stores the locks that [`before_fork`] takes, until the handler after the fork releases or leaks them.
 struct ForkLocks(UnsafeCell<Option<HeldLocks>>);
 
 /// The write guard of `fork_lock`, and the module whose clients are locked.
@@ -289,24 +295,14 @@ thread_local! {
     static FORK_DEPTH: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Registers the fork handlers, once per process.
-///
-/// From then on, the library can't be unloaded, except in SoftHSM mode. Programs reset SoftHSM by unloading
-/// it, so in that mode the module finalizes itself when it's unloaded.
-fn register_fork_handlers() {
+/// Sets the unloading policy and registers the fork handlers, once per process.
+fn install_process_hooks() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        if token_directory::is_enabled() {
-            unload::register_handler(|| {
-                let _ = std::panic::catch_unwind(|| finalize(false));
-                release_output_files();
-            });
-        } else {
-            unload::prevent();
-        }
+        set_unloading_policy();
 
-        // SAFETY: The handlers can't outlive their code. Either `unload::prevent` keeps the library loaded,
-        // or the library's destructor removes the handlers.
+        // SAFETY: The handlers can't outlive their code. Either `set_unloading_policy` keeps the library
+        // loaded, or the library's destructor removes the handlers.
         let result =
             unsafe { fork::register_handlers(before_fork, after_fork_in_parent, after_fork_in_child) };
         if let Err(error) = result {
@@ -315,7 +311,24 @@ fn register_fork_handlers() {
     });
 }
 
+/// Prevents the library from being unloaded, except in SoftHSM mode. Programs reset SoftHSM by unloading it,
+/// so in that mode the module instead finalizes itself when it's unloaded.
+fn set_unloading_policy() {
+    if !token_directory::is_enabled() {
+        unload::prevent();
+        return;
+    }
+
+    unload::register_handler(|| {
+        // Finalizing fails if the application has already done it, and no caller could receive an error.
+        let has_reserved = false;
+        let _ = std::panic::catch_unwind(|| finalize(has_reserved));
+        release_output_files();
+    });
+}
+
 extern "C" fn before_fork() {
+    // A signal handler may fork while this thread is already forking. Only the outer fork takes the locks.
     let is_nested = FORK_DEPTH.replace(FORK_DEPTH.get() + 1) > 0;
     if is_nested {
         return;
@@ -333,7 +346,8 @@ extern "C" fn before_fork() {
     HOLDS_FORK_LOCKS.set(true);
 }
 
-/// Waits until no thread holds [`block_forks`], but only for a limited number of attempts.
+/// Takes `fork_lock` for writing once no thread holds [`block_forks`]. Returns `None` after
+/// [`MAX_FORK_LOCK_ATTEMPTS`].
 ///
 /// Threads hold that guard only briefly. But a signal handler may fork in a thread that holds the guard, and
 /// waiting without a limit would deadlock that thread.
@@ -366,7 +380,7 @@ extern "C" fn after_fork_in_parent() {
     // accesses `FORK_LOCKS`.
     if let Some((guard, module)) = unsafe { (*FORK_LOCKS.0.get()).take() } {
         if let Some(module) = &module {
-            module.after_fork();
+            module.after_fork_in_parent();
         }
         drop(guard);
         drop(module);
@@ -377,8 +391,8 @@ extern "C" fn after_fork_in_child() {
     leave_fork();
     HOLDS_FORK_LOCKS.set(false);
 
-    // The guard is leaked, because the child must leave the parent's lock as it is, whichever thread holds
-    // it.
+    // The stored guard is leaked, because dropping it would unlock the parent's `fork_lock`. The child must
+    // leave that lock as it is, whichever of the parent's threads took it.
     // SAFETY: A new child has a single thread, so nothing else accesses `FORK_LOCKS`.
     std::mem::forget(unsafe { (*FORK_LOCKS.0.get()).take() });
 
@@ -392,8 +406,8 @@ fn new_handle(module: Option<&Arc<Module>>) -> Option<Arc<ModuleHandle>> {
     module.map(|module| Arc::new(ModuleHandle(module.clone())))
 }
 
-/// Returns the index of the [`ModuleReference`] that this thread uses. Threads get their index round robin.
-fn reference_index() -> usize {
+/// Returns the index of the [`Shard`] that this thread uses. Indexes are assigned to threads round robin.
+fn shard_index() -> usize {
     const UNASSIGNED: usize = usize::MAX;
     static NEXT_INDEX: AtomicUsize = AtomicUsize::new(0);
     // A `Cell<usize>` has no destructor, so it stays accessible while the thread or the process exits.
@@ -401,7 +415,7 @@ fn reference_index() -> usize {
 
     INDEX.with(|index| {
         if index.get() == UNASSIGNED {
-            index.set(NEXT_INDEX.fetch_add(1, Ordering::Relaxed) % REFERENCE_COUNT);
+            index.set(NEXT_INDEX.fetch_add(1, Ordering::Relaxed) % SHARD_COUNT);
         }
         index.get()
     })

@@ -21,6 +21,9 @@ pub(crate) fn write<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
     lock.write().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// The multiplier of Fibonacci hashing: 2^64 divided by the golden ratio.
+const FIBONACCI_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
+
 /// A fast hasher for handles. It needs no resistance to collision attacks, because the module assigns the
 /// handles and an attacker can't choose them.
 #[derive(Default)]
@@ -39,6 +42,6 @@ impl Hasher for HandleHasher {
 
     fn write_u64(&mut self, number: u64) {
         // The multiplication spreads small handles into the highest bits, which `HashMap` also uses.
-        self.0 = (self.0 ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        self.0 = (self.0 ^ number).wrapping_mul(FIBONACCI_MULTIPLIER);
     }
 }

@@ -1,7 +1,10 @@
 //! Applies fault plans to calls, and records calls.
 //!
-//! While a fault plan or a recording is active, the module notifies the daemon before each call, and reports
-//! the call's result afterward. Otherwise, only `C_Initialize` and failed calls pass through this code.
+//! A *fault plan* lists the failures that a daemon injects into an application's calls. While a fault plan or
+//! a recording is active, calls are *watched*: the module notifies the daemon before each call, and the
+//! daemon responds with any fault that hits the call. A recorded call's result is reported afterward.
+//!
+//! While calls aren't watched, only `C_Initialize` and failed calls pass through this code.
 
 mod failure_report;
 
@@ -27,9 +30,12 @@ use crate::slot::Slot;
 use crate::sync::lock;
 use crate::{login, objects, operations, state};
 
+/// The session number in a request that belongs to no session.
+const NO_SESSION: u64 = 0;
+
 thread_local! {
     /// The unusual but valid result that a fault plan demands from this thread's current call.
-    static DEMANDED_ANSWER: Cell<Option<UnusualAnswer>> = const { Cell::new(None) };
+    static DEMANDED_RESULT: Cell<Option<UnusualAnswer>> = const { Cell::new(None) };
 }
 
 /// A call that a fault plan may affect, or that a daemon or a trace file records.
@@ -68,15 +74,15 @@ impl<'a> WatchedCall<'a> {
         }
     }
 
-    /// Notifies the daemon of the call's slot, or all daemons if the call has no slot, and applies the fault
-    /// that a plan has for the call.
+    /// Notifies the daemon of the call's slot, or all daemons if the call has no slot. Applies any fault that
+    /// hits the call.
     ///
     /// # Errors
     ///
     /// The error that a fault plan injects into the call.
     pub(crate) fn notify(&mut self) -> Result<()> {
         let Ok(module) = state::module() else { return Ok(()) };
-        self.find_session_and_slot(&module);
+        self.resolve_session_and_slot(&module);
         self.is_inherited =
             module.is_inherited() || self.session.as_ref().is_some_and(|session| session.is_inherited);
 
@@ -87,22 +93,26 @@ impl<'a> WatchedCall<'a> {
         };
 
         let error = result.as_ref().err();
-        self.apply_losses(&module, error)?;
+        self.apply_fault_effects(&module, error)?;
+        // `CKR_BUFFER_TOO_SMALL` doesn't end an operation, so it needs no cleanup.
         if error.is_some_and(|error| error.code != ReturnCode::BUFFER_TOO_SMALL) {
-            // The cleanup fails if there is nothing to clean up, and the injected error takes precedence
-            // anyway.
+            // The cleanup's error is ignored. It occurs if there is nothing to clean up, and the application
+            // must see the injected error anyway.
             let _ = self.clean_up_after_fault(&module);
         }
         result
     }
 
     /// Returns what to request from the daemon about the call, or `None` if no notification is needed.
+    ///
+    /// A *verdict* counts the call, and decides whether a fault hits it. The *context* is only the call's
+    /// details for a recording, so no fault fires.
     fn choose_query(&self) -> Option<CallQuery> {
         let function = self.call.function();
-        let can_fail =
+        let can_have_fault =
             self.slot.is_some() || (function.scope() == function::Scope::Module && !function.is_local());
-        // Fault plans don't count a length query as a separate call.
-        if !can_fail || self.call.is_length_query() {
+        // Fault plans don't count a length query as a separate call, so it gets no verdict either.
+        if !can_have_fault || self.call.is_length_query() {
             return Some(CallQuery::Context);
         }
 
@@ -116,7 +126,7 @@ impl<'a> WatchedCall<'a> {
     }
 
     /// Closes the sessions and invalidates the object handles that the call's fault affects.
-    fn apply_losses(&self, module: &Module, error: Option<&Error>) -> Result<()> {
+    fn apply_fault_effects(&self, module: &Module, error: Option<&Error>) -> Result<()> {
         let Some(slot) = &self.slot else { return Ok(()) };
         if self.has_restarted {
             lost_sessions::close_all(module, slot, LossCause::Restart);
@@ -132,6 +142,7 @@ impl<'a> WatchedCall<'a> {
             // Closing fails only if another thread has already closed the session.
             let _ = module.close_session(narrow(session.handle())?);
         } else if error.message == NEEDS_REINITIALIZATION || error.message == HANDLES_CHANGED {
+            // A new random offset makes all handles of token objects invalid.
             slot.rotation.randomize();
         }
         Ok(())
@@ -140,7 +151,7 @@ impl<'a> WatchedCall<'a> {
     /// Ends the search, operation, login or session that the call would also end during a real outage.
     ///
     /// An injected error skips the function's body. Without this cleanup, a search or session would outlive
-    /// the call that closes it, and the fault would break applications that survive a real outage.
+    /// the call that closes it. The fault would then break applications that survive a real outage.
     fn clean_up_after_fault(&self, module: &Module) -> Result<()> {
         let call = self.call;
         if call.function() == Function::C_CloseAllSessions
@@ -163,7 +174,9 @@ impl<'a> WatchedCall<'a> {
         }
     }
 
-    fn find_session_and_slot(&mut self, module: &Module) {
+    /// Looks up the call's session and slot, and stores them. An invalid handle or ID leaves the field
+    /// `None`.
+    fn resolve_session_and_slot(&mut self, module: &Module) {
         self.session = self.call.session().and_then(|handle| module.session(handle).ok());
         self.slot = match &self.session {
             Some(session) => Some(session.slot().clone()),
@@ -171,7 +184,8 @@ impl<'a> WatchedCall<'a> {
         };
     }
 
-    /// Notifies the daemons of all slots of `C_Initialize`, before the call publishes `module`.
+    /// Notifies the daemons of all slots that `C_Initialize` has been called. `module` is passed in, because
+    /// [`state::module`] doesn't return it until the call has succeeded.
     ///
     /// # Errors
     ///
@@ -180,13 +194,13 @@ impl<'a> WatchedCall<'a> {
         self.notify_daemons(module.slots(), Scope::Module, CallQuery::Verdict)
     }
 
-    /// Prepares the record of a `C_Initialize` that has failed because the module is already initialized.
-    /// Fault plans don't count such a call.
-    pub(crate) fn prepare_rejected_initialization(&mut self) {
+    /// Fetches the details for recording a `C_Initialize` that has failed before it notified the daemons,
+    /// typically because the module is already initialized. Fault plans don't count such a call.
+    pub(crate) fn prepare_failed_initialization(&mut self) {
         if self.clusters.is_empty()
             && let Ok(module) = state::module()
         {
-            // `CallQuery::Facts` never triggers a fault, so there is no error to return.
+            // `CallQuery::Context` never triggers a fault, so there is no error to return.
             let _ = self.notify_daemons(module.slots(), Scope::Module, CallQuery::Context);
         }
     }
@@ -209,7 +223,7 @@ impl<'a> WatchedCall<'a> {
         let notification = self.build_notification(key, query);
         self.key = notification.key;
 
-        let session = self.session.as_ref().map_or(0, |session| session.handle());
+        let session = self.session.as_ref().map_or(NO_SESSION, |session| session.handle());
         let options = SendOptions { route: Route::of_all(key.as_slice()), session, ..SendOptions::default() };
         for index in 0..self.clusters.len() {
             if self.must_notify(&self.clusters[index].0, query) {
@@ -219,19 +233,20 @@ impl<'a> WatchedCall<'a> {
         Ok(())
     }
 
-    /// Returns whether the daemon behind `client` needs to be sent `query` for this call.
+    /// Returns whether `query` must be sent to the daemon behind `client`.
     fn must_notify(&self, client: &Client, query: CallQuery) -> bool {
         if query != CallQuery::Context {
             return trace_file::is_on() || client.wants_records() || client.has_plan();
         }
 
-        // A fault plan can add slots, so it also affects the `C_GetSlotList` that only counts them.
+        // A fault plan can add slots. A `C_GetSlotList` that only counts the slots must include them too.
         let may_add_slots = self.call.function() == Function::C_GetSlotList && client.has_plan();
-        // A daemon that this process hasn't reached yet has assigned it no process or session numbers.
+        // Skip a daemon that this process hasn't reached yet. It has assigned no process or session numbers,
+        // so it has no context to report.
         (self.is_recorded || may_add_slots) && client.cluster().is_some()
     }
 
-    /// Builds the notification for the call, with the cluster's handle for `key`.
+    /// Builds the notification for the call, and translates `key` to the handle that the cluster uses.
     fn build_notification(&self, key: Option<Handle>, mut query: CallQuery) -> CallNotification {
         let mut cluster_key = None;
         if let Some(session) = &self.session
@@ -242,7 +257,8 @@ impl<'a> WatchedCall<'a> {
             } else if let Ok(key) = session.slot().cluster_handle(key) {
                 cluster_key = Some(key);
             } else {
-                // The function's body will report the invalid handle, so no fault may hit the call.
+                // The handle is invalid. Request no verdict, so that the function's body reports that error
+                // and no fault hides it.
                 query = CallQuery::Context;
             }
         }
@@ -269,14 +285,15 @@ impl<'a> WatchedCall<'a> {
             session.had_fault.store(context.fault.is_some(), Ordering::Relaxed);
         }
         self.has_restarted |= response.has_restarted;
-        DEMANDED_ANSWER.set(DEMANDED_ANSWER.get().or(response.answer));
+        // If several daemons demand an unusual result, the first one wins.
+        DEMANDED_RESULT.set(DEMANDED_RESULT.get().or(response.answer));
 
         response.failure.map_or(Ok(()), Err)
     }
 
     /// Reports the finished call to the trace file and to the daemons that record calls.
     pub(crate) fn end(self, result: ReturnCode) {
-        DEMANDED_ANSWER.set(None);
+        DEMANDED_RESULT.set(None);
         if let Some(session) = &self.session
             && !self.call.is_length_query()
         {
@@ -330,6 +347,7 @@ impl<'a> WatchedCall<'a> {
     fn most_relevant_response(&self) -> Option<&CallContext> {
         let responses = self.clusters.iter().map(|(_, context)| context);
         responses.min_by_key(|context| {
+            // `false` sorts before `true`, so a context that has a value wins over one that doesn't.
             (context.fault.is_none(), context.plan.is_none(), context.process.is_none())
         })
     }
@@ -342,7 +360,8 @@ impl<'a> WatchedCall<'a> {
             None => Handle(widen(handle)),
         });
 
-        // `try_lock` avoids waiting for another thread that is in a call on the same session.
+        // Another thread may be in a call on the same session. Rather than wait for its lock, fall back to
+        // the call's arguments.
         if let Some(session) = &self.session
             && let Some(init) = self.call.function().continues().first()
             && let Ok(operations) = session.operations.try_lock()
@@ -355,8 +374,8 @@ impl<'a> WatchedCall<'a> {
 }
 
 /// Returns whether a fault plan demands this unusual result from the thread's current call.
-pub(crate) fn plan_demands(answer: UnusualAnswer) -> bool {
-    DEMANDED_ANSWER.get() == Some(answer)
+pub(crate) fn fault_plan_demands(answer: UnusualAnswer) -> bool {
+    DEMANDED_RESULT.get() == Some(answer)
 }
 
 /// Returns true if the call can run without a notification: no fault plan or recording concerns the function,

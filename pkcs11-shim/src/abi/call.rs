@@ -1,7 +1,8 @@
-//! [`Call`], a uniform view of any entry point's arguments, for devices, fault plans and recordings.
+//! [`Call`], a uniform view of any entry point's arguments. It serves the code that runs around all
+//! functions alike: the imitation of other devices, fault injection, and the recording of calls.
 //!
-//! An argument's meaning follows from the name of its type in the entry point's declaration. The argument's
-//! own name appears only in recordings.
+//! The name of an argument's type in the entry point's declaration determines the argument's [`Meaning`].
+//! The argument's own name appears only in recordings.
 
 use std::ffi::c_void;
 
@@ -15,11 +16,11 @@ use super::params::message::{Aead, MessageParams};
 use super::template::Template;
 use super::{InitializeArguments, ParamBlock, RawMechanism, to_usize, widen};
 
-/// Marks the argument that has the length of a single-part operation's input.
+/// Marks the argument that is the length of a single-part operation's input.
 pub(super) type DataLength = CK_ULONG;
-/// Marks the argument that has the length of associated data.
+/// Marks the argument that is the length of the associated data.
 pub(super) type AadLength = CK_ULONG;
-/// Marks the argument that has the length of a PIN, which recordings leave out.
+/// Marks the argument that is the length of a PIN, so that recordings can omit it.
 pub(super) type PinLength = CK_ULONG;
 
 /// A call from the application: the function, and the name and value of each argument.
@@ -58,8 +59,8 @@ impl<'a> Call<'a> {
         self.number(Meaning::Session)
     }
 
-    /// Returns the handle of the key that the function uses, or of the object that it manages. Among several
-    /// handle arguments, that is always the first.
+    /// Returns the handle of the key that the function uses, or of the object that it manages. If the
+    /// function takes several handles, such as `C_WrapKey`, this is the first one.
     pub(crate) fn object(&self) -> Option<CK_OBJECT_HANDLE> {
         if self.function.uses_key() || self.function.manages_object() {
             self.number(Meaning::Object)
@@ -68,6 +69,7 @@ impl<'a> Call<'a> {
         }
     }
 
+    /// Returns the `flags` argument, or 0 if the function has none.
     pub(crate) fn flags(&self) -> CK_FLAGS {
         self.number(Meaning::Flags).unwrap_or_default()
     }
@@ -117,7 +119,7 @@ impl<'a> Call<'a> {
     }
 
     /// Returns whether the application passes a `pApplication` pointer to `C_OpenSession`.
-    pub(crate) fn has_callback_argument(&self) -> bool {
+    pub(crate) fn has_application_pointer(&self) -> bool {
         self.values().any(|argument| matches!(argument, RawArgument::Untyped(pointer) if !pointer.is_null()))
     }
 
@@ -129,8 +131,8 @@ impl<'a> Call<'a> {
     /// Returns the length of the output that the function has written. Call this only after a success.
     pub(crate) fn returned_len(&self) -> Option<u64> {
         let output = self.outputs().find(|output| output.has_buffer)?;
-        // SAFETY: `outputs` skips null pointers, and `Call::new` requires the others to be valid. The value
-        // is initialized, because the application passes the size of its buffer in it.
+        // SAFETY: `outputs` skips null length pointers, and `Call::new` requires the others to be valid. The
+        // value is initialized, because the application passes the size of its buffer in it.
         Some(widen(unsafe { output.len.read_unaligned() }))
     }
 
@@ -164,7 +166,9 @@ impl<'a> Call<'a> {
         handles
     }
 
-    /// Returns the names and values of the arguments for a recording, without data, PINs and results.
+    /// Returns the names and values of the arguments for a recording. Data, PINs and results are omitted.
+    /// Only mechanisms, templates and `C_Initialize`'s options are read. Any other pointer is recorded only
+    /// if it's NULL.
     pub(crate) fn recorded_arguments(&self) -> Vec<(String, Argument)> {
         let mut recorded = Vec::with_capacity(self.arguments.len());
         for (at, &(name, argument)) in self.arguments.iter().enumerate() {
@@ -194,8 +198,7 @@ impl<'a> Call<'a> {
         recorded
     }
 
-    /// Returns the function's outputs: each buffer argument that is followed by a non-null pointer to a
-    /// length.
+    /// Returns the function's outputs. An output is a buffer argument followed by a non-null length pointer.
     fn outputs(&self) -> impl Iterator<Item = RawOutput> {
         self.values().zip(self.values().skip(1)).filter_map(|pair| match pair {
             (RawArgument::Buffer { is_null }, RawArgument::Length(len)) if !len.is_null() => {
@@ -229,7 +232,7 @@ struct RawOutput {
 pub(super) enum RawArgument<'a> {
     Number(Meaning, CK_ULONG),
     Mechanism(Option<RawMechanism<'a>>),
-    /// An array of attributes. The next argument has its length.
+    /// An array of attributes. The next argument is the number of attributes.
     Template(*const CK_ATTRIBUTE),
     /// An input or output buffer, for bytes or for a list.
     Buffer {
@@ -239,7 +242,9 @@ pub(super) enum RawArgument<'a> {
     Length(*const CK_ULONG),
     /// An output for one or more handles of sessions or objects.
     Handles(*const CK_ULONG),
+    /// A `void *`, such as `pReserved` or a message's `pParameter`.
     Untyped(*const c_void),
+    /// The `Notify` callback of `C_OpenSession`.
     Callback {
         is_null: bool,
     },
@@ -251,6 +256,7 @@ pub(super) enum RawArgument<'a> {
 impl RawArgument<'_> {
     fn is_null(self) -> bool {
         match self {
+            // A NULL template with a count of 0 is a valid, empty template.
             Self::Number(..) | Self::Template(_) => false,
             Self::Mechanism(mechanism) => mechanism.is_none(),
             Self::Length(pointer) | Self::Handles(pointer) => pointer.is_null(),
@@ -275,7 +281,8 @@ pub(super) enum Meaning {
     Other,
 }
 
-/// Converts an argument to a [`RawArgument`], or with `wrap`, a mechanism pointer to a [`RawMechanism`].
+/// Converts an argument to a [`RawArgument`]. The `wrap` form runs before that: it converts a mechanism
+/// pointer to a [`RawMechanism`], and leaves all other arguments unchanged.
 ///
 /// The macro matches on the type's name, because all of these numeric types are aliases of `CK_ULONG`.
 #[rustfmt::skip]
@@ -310,10 +317,10 @@ pub(super) use argument;
 
 /// Returns the threading options of `C_Initialize` for a recording.
 fn recorded_locking(arguments: &InitializeArguments) -> [(String, Argument); 2] {
-    let mutex_functions = arguments.mutex_functions.into_iter().map(u64::from).sum();
+    let mutex_function_count = arguments.has_mutex_function.into_iter().map(u64::from).sum();
     [
         ("flags".to_owned(), Argument::Number(widen(arguments.flags))),
-        ("mutex_functions".to_owned(), Argument::Number(mutex_functions)),
+        ("mutex_functions".to_owned(), Argument::Number(mutex_function_count)),
     ]
 }
 
@@ -332,7 +339,7 @@ fn recorded_value(kind: AttributeType, value: &Value) -> Option<TemplateValue> {
         Value::Bool(value) => Some(TemplateValue::Bool(*value)),
         Value::Ulong(value) => Some(TemplateValue::Number(*value)),
         Value::Bytes(label) if kind == AttributeType::LABEL => {
-            // `MAX_TEXT` counts bytes, and a character has up to four.
+            // `MAX_TEXT` is a limit in bytes. A character needs up to four, so a quarter as many always fit.
             let text = String::from_utf8_lossy(label).chars().take(MAX_TEXT / 4).collect();
             Some(TemplateValue::Text(text))
         }

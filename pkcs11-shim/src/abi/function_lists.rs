@@ -11,7 +11,7 @@ use super::messages::*;
 use super::version_3::*;
 
 /// The functions of PKCS#11 2.40.
-pub(super) static FUNCTIONS: CK_FUNCTION_LIST =
+pub(super) static FUNCTIONS_2_40: CK_FUNCTION_LIST =
     CK_FUNCTION_LIST { version: CK_VERSION { major: 2, minor: 40 }, ..prefix(&ALL) };
 
 /// The functions of PKCS#11 3.0.
@@ -31,7 +31,8 @@ const fn prefix<T: Copy>(list: &CK_FUNCTION_LIST_3_2) -> T {
     unsafe { (&raw const *list).cast::<T>().read() }
 }
 
-/// Defines `ALL`, the complete function list, from the table of functions in `strongroom_model`.
+/// Defines `ALL`, the complete function list. `strongroom_model::functions!` invokes this macro with a row
+/// for each PKCS#11 function, of which only the name is needed here.
 macro_rules! all_functions {
     ($($name:ident: $row:expr;)*) => {
         const ALL: CK_FUNCTION_LIST_3_2 = CK_FUNCTION_LIST_3_2 {
@@ -50,7 +51,7 @@ mod tests {
     #[test]
     fn older_lists_have_the_same_functions() {
         let numbers = |version: CK_VERSION| (version.major, version.minor);
-        let CK_FUNCTION_LIST { version, C_Initialize: first, C_WaitForSlotEvent: last, .. } = FUNCTIONS;
+        let CK_FUNCTION_LIST { version, C_Initialize: first, C_WaitForSlotEvent: last, .. } = FUNCTIONS_2_40;
         assert_eq!(numbers(version), (2, 40));
         assert!(first.unwrap() as usize == C_Initialize as *const () as usize);
         assert!(last.unwrap() as usize == C_WaitForSlotEvent as *const () as usize);

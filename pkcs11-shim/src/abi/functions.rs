@@ -1,4 +1,8 @@
 //! The entry points of PKCS#11 2.40 for slots, sessions, objects, key management and random numbers.
+//!
+//! Each entry is a C signature followed by a closure (see [`entry_points`]), which wraps the raw pointers and
+//! passes them to a safe function. The word before `fn` selects what the closure receives, such as the
+//! session for the handle in the first argument.
 
 use std::ffi::c_void;
 
@@ -6,10 +10,13 @@ use cryptoki_sys::*;
 use strongroom_model::{Result, ReturnCode};
 
 use super::call::PinLength;
-use super::function_lists::FUNCTIONS;
+use super::function_lists::FUNCTIONS_2_40;
 use super::{InBytes, InitializeArguments, OutBuffer, OutBytes, OutList, OutPtr, entry_points};
 use crate::abi::template::{AttributeQuery, Template};
 use crate::{device, login, objects, operations, slot, state};
+
+/// The length of the space-padded label that `C_InitToken` takes, in bytes.
+const TOKEN_LABEL_LEN: CK_ULONG = 32;
 
 entry_points! {
     /// Reads the configuration and initializes the module (PKCS#11 2.40, section 5.4).
@@ -17,7 +24,7 @@ entry_points! {
         |notify| state::initialize(InitializeArguments::read(arguments), notify);
 
     /// Releases the module's slots and sessions (PKCS#11 2.40, section 5.4).
-    standalone fn C_Finalize(reserved: *mut c_void)
+    run_call fn C_Finalize(reserved: *mut c_void)
         || state::finalize(!reserved.is_null());
 
     /// Returns the library's name and version (PKCS#11 2.40, section 5.4).
@@ -25,8 +32,8 @@ entry_points! {
         |_, _| OutPtr::new(info).put(device::library_info());
 
     /// Returns the function table of version 2.40 (PKCS#11 2.40, section 5.4).
-    standalone fn C_GetFunctionList(list: *mut *mut CK_FUNCTION_LIST)
-        || OutPtr::new(list).put((&raw const FUNCTIONS).cast_mut());
+    run_call fn C_GetFunctionList(list: *mut *mut CK_FUNCTION_LIST)
+        || OutPtr::new(list).put((&raw const FUNCTIONS_2_40).cast_mut());
 
     /// Lists the IDs of the slots (PKCS#11 2.40, section 5.5).
     with_module fn C_GetSlotList(present: CK_BBOOL, list: *mut CK_SLOT_ID, count: *mut CK_ULONG)
@@ -48,12 +55,14 @@ entry_points! {
     with_module fn C_GetMechanismInfo(slot: CK_SLOT_ID, kind: CK_MECHANISM_TYPE, info: *mut CK_MECHANISM_INFO)
         |module, _| slot::info::mechanism_info(module, slot, kind, OutPtr::new(info));
 
-    /// Initializes a token with a label and the officer's PIN (PKCS#11 2.40, section 5.5).
+    /// Initializes a token with a label and the security officer's PIN (PKCS#11 2.40, section 5.5).
     with_module fn C_InitToken(
         slot: CK_SLOT_ID, pin: *mut CK_UTF8CHAR, pin_len: PinLength, label: *mut CK_UTF8CHAR,
-    ) |module, _| login::init_token(module, slot, InBytes::new(pin, pin_len), InBytes::new(label, 32));
+    ) |module, _| {
+        login::init_token(module, slot, InBytes::new(pin, pin_len), InBytes::new(label, TOKEN_LABEL_LEN))
+    };
 
-    /// Sets a user's PIN as the officer (PKCS#11 2.40, section 5.5).
+    /// Sets a user's PIN while the security officer is logged in (PKCS#11 2.40, section 5.5).
     with_session fn C_InitPIN(session: CK_SESSION_HANDLE, pin: *mut CK_UTF8CHAR, pin_len: PinLength)
         |session| login::init_pin(session, InBytes::new(pin, pin_len));
 

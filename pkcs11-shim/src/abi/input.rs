@@ -12,8 +12,8 @@ use strongroom_model::{Error, Result, ReturnCode};
 
 use super::{IS_NARROW, to_usize};
 
-/// The smallest length that no real buffer can have: the size of the address space. If `CK_ULONG` has 32
-/// bits, it's the smallest number that a negative `int` converts to.
+/// The smallest length that is rejected as impossible. With a 64-bit `CK_ULONG`, this is the size of the
+/// address space. With 32 bits, it's the smallest number that a negative `int` converts to.
 pub(super) const IMPOSSIBLE_LEN: usize = 1 << if IS_NARROW { 31 } else { 47 };
 /// The error message for a length of [`IMPOSSIBLE_LEN`] or more.
 pub(super) const IMPOSSIBLE_LEN_MESSAGE: &str = if IS_NARROW {
@@ -160,17 +160,17 @@ impl ParamBlock {
     }
 }
 
-/// A copy of the parts of `CK_C_INITIALIZE_ARGS` that the module uses.
+/// A copy of the fields of `CK_C_INITIALIZE_ARGS` that the module uses.
 #[derive(Default)]
 pub(crate) struct InitializeArguments {
     /// Whether each of the four mutex callbacks is set.
-    pub(crate) mutex_functions: [bool; 4],
+    pub(crate) has_mutex_function: [bool; 4],
     /// Flags such as `CKF_OS_LOCKING_OK`.
     pub(crate) flags: CK_FLAGS,
     /// Whether `pReserved` is non-null.
     pub(crate) has_reserved: bool,
-    /// The text after `config=`, if `pReserved` is a string with that prefix.
-    pub(crate) config: Option<Vec<u8>>,
+    /// The path after `config=`, if `pReserved` is a string with that prefix.
+    pub(crate) config_path: Option<Vec<u8>>,
 }
 
 impl InitializeArguments {
@@ -178,14 +178,14 @@ impl InitializeArguments {
     ///
     /// # Safety
     ///
-    /// `arguments` must be null or point to a `CK_C_INITIALIZE_ARGS`. If its `pReserved` is a real pointer,
-    /// it must point to a C string, which is the only use that applications are known to make of that field.
+    /// `arguments` must be null or point to a `CK_C_INITIALIZE_ARGS`. Its `pReserved` must be below
+    /// [`MIN_ADDRESS`], or point to a C string. Applications aren't known to pass any other data there.
     pub(super) unsafe fn read(arguments: *const c_void) -> Self {
         let Some(ck) = InPtr(arguments.cast::<CK_C_INITIALIZE_ARGS>()).get() else { return Self::default() };
 
         Self {
             // The structure is packed on Windows, so its fields can't be borrowed. The braces copy them.
-            mutex_functions: [
+            has_mutex_function: [
                 { ck.CreateMutex }.is_some(),
                 { ck.DestroyMutex }.is_some(),
                 { ck.LockMutex }.is_some(),
@@ -193,16 +193,16 @@ impl InitializeArguments {
             ],
             flags: ck.flags,
             has_reserved: !ck.pReserved.is_null(),
-            // SAFETY: The caller guarantees that `pReserved` is a C string if it's a real pointer.
-            config: unsafe { string_after(c"config=", ck.pReserved.cast()) },
+            // SAFETY: The caller guarantees that `pReserved` is below `MIN_ADDRESS` or is a C string.
+            config_path: unsafe { string_after(c"config=", ck.pReserved.cast()) },
         }
     }
 }
 
 /// Copies the text that follows `prefix` in a C string from the application.
 ///
-/// Returns `None` if the string has a different prefix or is too long. Reads nothing beyond the first byte
-/// that differs from `prefix`.
+/// Returns `None` if `text` isn't a real address, or if the string has a different prefix or is too long.
+/// Reads nothing beyond the first byte that differs from `prefix`.
 ///
 /// # Safety
 ///

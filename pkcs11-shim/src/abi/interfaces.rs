@@ -1,12 +1,16 @@
 //! `C_GetInterfaceList` and `C_GetInterface` of PKCS#11 3.x, with an interface for each supported version.
+//!
+//! Applications may call both functions before `C_Initialize`, so neither needs the initialized module. As
+//! for all entry points, [`run_call`] catches panics, records the call and converts the result. The [`Call`]
+//! that it receives here has no arguments, so recordings show none.
 
 use std::ffi::CStr;
 
 use cryptoki_sys::{CK_FLAGS, CK_INTERFACE, CK_RV, CK_ULONG, CK_UTF8CHAR, CK_VERSION};
 use strongroom_model::{Function, ReturnCode};
 
-use super::function_lists::{FUNCTIONS, FUNCTIONS_3_0, FUNCTIONS_3_2};
-use super::{Call, InPtr, OutList, OutPtr, standalone};
+use super::function_lists::{FUNCTIONS_2_40, FUNCTIONS_3_0, FUNCTIONS_3_2};
+use super::{Call, InPtr, OutList, OutPtr, run_call};
 use crate::device;
 
 /// The name that PKCS#11 specifies for its standard interface.
@@ -22,7 +26,7 @@ unsafe impl Sync for Interface {}
 static INTERFACES: [Interface; 3] = [
     Interface::new((&raw const FUNCTIONS_3_2).cast()),
     Interface::new((&raw const FUNCTIONS_3_0).cast()),
-    Interface::new((&raw const FUNCTIONS).cast()),
+    Interface::new((&raw const FUNCTIONS_2_40).cast()),
 ];
 
 impl Interface {
@@ -31,25 +35,26 @@ impl Interface {
         Self(CK_INTERFACE {
             pInterfaceName: NAME.as_ptr().cast::<CK_UTF8CHAR>().cast_mut(),
             pFunctionList: list.cast_mut().cast(),
-            // `CKF_INTERFACE_FORK_SAFE` would promise a forked child its own copies of session objects and
-            // operations. But those live on the nodes, where a fork doesn't copy them.
+            // `CKF_INTERFACE_FORK_SAFE` isn't set. It would promise a forked child its own copies of session
+            // objects and operations, but those live on the cluster's nodes, where a fork doesn't copy them.
             flags: 0,
         })
     }
 
     /// Returns the major and minor version of the interface's function list.
     fn version(&self) -> (u8, u8) {
-        // SAFETY: `INTERFACES` has the only instances. Each points to a static function list, whose first
-        // field is a `CK_VERSION`.
+        // SAFETY: `Interface::new` is called only for `INTERFACES`, with pointers to static function lists.
+        // The first field of a function list is a `CK_VERSION`.
         let version = unsafe { self.0.pFunctionList.cast::<CK_VERSION>().read() };
         (version.major, version.minor)
     }
 
     /// Returns whether the interface satisfies the arguments of `C_GetInterface`. `None` matches anything.
     fn matches(&self, name: Option<&CStr>, version: Option<CK_VERSION>, flags: CK_FLAGS) -> bool {
+        let has_requested_flags = self.0.flags & flags == flags;
         name.is_none_or(|name| name == NAME)
             && version.is_none_or(|version| (version.major, version.minor) == self.version())
-            && flags & !self.0.flags == 0
+            && has_requested_flags
     }
 }
 
@@ -66,7 +71,7 @@ pub(crate) unsafe extern "C" fn C_GetInterfaceList(list: *mut CK_INTERFACE, coun
     // `*count` writable entries.
     let list = unsafe { OutList::new(list, count) };
 
-    standalone(&Call::without_arguments(Function::C_GetInterfaceList), || {
+    run_call(&Call::without_arguments(Function::C_GetInterfaceList), || {
         let interfaces: Vec<_> = offered_interfaces().map(|interface| interface.0).collect();
         list.fill(&interfaces)
     })
@@ -96,7 +101,7 @@ pub(crate) unsafe extern "C" fn C_GetInterface(
     // SAFETY: The application guarantees that `output` is null or writable.
     let output = unsafe { OutPtr::new(output) };
 
-    standalone(&Call::without_arguments(Function::C_GetInterface), || {
+    run_call(&Call::without_arguments(Function::C_GetInterface), || {
         let version = version.get();
         output.check_not_null()?;
 
@@ -107,11 +112,12 @@ pub(crate) unsafe extern "C" fn C_GetInterface(
     })
 }
 
-/// Returns the interface of version 2.40, and the interfaces up to the version that the slots' devices claim.
+/// Returns the interfaces that aren't newer than the PKCS#11 version that `C_GetInfo` reports, which is below
+/// 3.2 if the module imitates an older device. The 2.40 interface is offered even for a device before 2.40.
 fn offered_interfaces() -> impl Iterator<Item = &'static Interface> {
-    let newest = device::cryptoki_version();
+    let reported_version = device::cryptoki_version();
     INTERFACES.iter().filter(move |interface| {
         let (major, minor) = interface.version();
-        major == 2 || (major, minor) <= newest
+        major == 2 || (major, minor) <= reported_version
     })
 }

@@ -12,8 +12,10 @@ use super::{OutBuffer, ParamBlock, to_usize, widen};
 
 /// A mechanism argument that hasn't been copied or validated yet.
 ///
-/// The mechanism's type and the called function determine which structure the parameter is. Each method
-/// checks both, so that it never follows the pointers of a structure that the application didn't pass.
+/// The mechanism's type and the called function together determine which structure the parameter is. For
+/// example, `CKM_AES_GCM` has the *regular* structure `CK_GCM_PARAMS` for `C_EncryptInit`, but takes
+/// `CK_GCM_MESSAGE_PARAMS` for `C_WrapKeyAuthenticated`. Each method checks the type and the function, so
+/// that it never follows the pointers of a structure that the application didn't pass.
 #[derive(Clone, Copy)]
 pub(crate) struct RawMechanism<'a> {
     function: Function,
@@ -72,7 +74,7 @@ impl RawMechanism<'_> {
         Ok((parsed, outputs))
     }
 
-    /// Returns the mechanism's cipher for a message-based function, which only AEAD ciphers support.
+    /// Returns the mechanism's AEAD cipher for a message-based function. Fails for any other mechanism.
     pub(crate) fn aead(self) -> Result<Aead> {
         let kind = self.kind();
         Aead::from_mechanism(kind).ok_or_else(|| {
@@ -83,7 +85,9 @@ impl RawMechanism<'_> {
     /// Reads the parameters of `C_WrapKeyAuthenticated` or `C_UnwrapKeyAuthenticated`. Fails for any other
     /// function.
     pub(crate) fn message_params(self) -> Result<MessageParams> {
-        if !self.function.is_for_messages() || self.function.stage() != Stage::Complete {
+        let is_authenticated_wrap =
+            self.function.is_for_messages() && self.function.stage() == Stage::Complete;
+        if !is_authenticated_wrap {
             return Err(ReturnCode::MECHANISM_PARAM_INVALID.into());
         }
         MessageParams::read(self.aead()?, self.param_block())
@@ -101,12 +105,11 @@ impl RawMechanism<'_> {
     }
 
     /// Copies the parameter structure, if the mechanism is `CKM_RSA_PKCS_OAEP` and has one.
-    pub(crate) fn oaep(self) -> Option<CK_RSA_PKCS_OAEP_PARAMS> {
+    pub(crate) fn oaep_params(self) -> Option<CK_RSA_PKCS_OAEP_PARAMS> {
         if self.kind() != MechanismType::RSA_PKCS_OAEP || self.read_regular().is_err() {
             return None;
         }
-        // SAFETY: `CK_RSA_PKCS_OAEP_PARAMS` has only integers and raw pointers, so any bytes are valid for
-        // it.
+        // SAFETY: The structure has only integers and raw pointers, so any bytes are valid for it.
         unsafe { self.param_block().structure() }
     }
 
@@ -144,8 +147,8 @@ impl RawMechanism<'_> {
     /// Reads the mechanism, after checking that the function takes the mechanism's regular parameter
     /// structure. The message-based cipher functions take other structures, such as `CK_GCM_MESSAGE_PARAMS`.
     fn read_regular(self) -> Result<CK_MECHANISM> {
-        let is_cipher = !matches!(self.function.operation(), Some(Operation::Sign | Operation::Verify));
-        if self.function.is_for_messages() && is_cipher {
+        let is_signature = matches!(self.function.operation(), Some(Operation::Sign | Operation::Verify));
+        if self.function.is_for_messages() && !is_signature {
             return Err(ReturnCode::MECHANISM_PARAM_INVALID.into());
         }
         Ok(self.read())

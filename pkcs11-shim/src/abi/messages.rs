@@ -1,4 +1,8 @@
 //! The message-based entry points of PKCS#11 3.0, which process several messages with one key.
+//!
+//! Each entry is a C signature followed by a closure (see [`entry_points`]), which wraps the raw pointers and
+//! passes them to [`crate::operations`]. A selector such as `Operations::message_sign` picks one of the
+//! session's operations, and `nodes` sends that operation's requests to the cluster.
 
 use std::ffi::c_void;
 
@@ -29,11 +33,11 @@ entry_points! {
         output_len: *mut CK_ULONG,
     ) |session| {
         run_message_step(session, Operations::message_encrypt, |operation, nodes| {
-            let input = [InBytes::new(associated, associated_len), InBytes::new(data, data_len)];
             operation.single_part(
                 nodes,
                 ParamBlock::new(parameter, parameter_len),
-                input,
+                InBytes::new(associated, associated_len),
+                InBytes::new(data, data_len),
                 &OutBytes::new(output, output_len),
             )
         })
@@ -91,11 +95,11 @@ entry_points! {
         output_len: *mut CK_ULONG,
     ) |session| {
         run_message_step(session, Operations::message_decrypt, |operation, nodes| {
-            let input = [InBytes::new(associated, associated_len), InBytes::new(data, data_len)];
             operation.single_part(
                 nodes,
                 ParamBlock::new(parameter, parameter_len),
-                input,
+                InBytes::new(associated, associated_len),
+                InBytes::new(data, data_len),
                 &OutBytes::new(output, output_len),
             )
         })
@@ -171,7 +175,8 @@ entry_points! {
         })
     };
 
-    /// Adds the next part of a message, and signs after the last (PKCS#11 3.2, section 5.14).
+    /// Adds the next part of a message, and signs the message after its last part (PKCS#11 3.2,
+    /// section 5.14).
     with_session fn C_SignMessageNext(
         session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG, part: *mut CK_BYTE,
         part_len: CK_ULONG, signature: *mut CK_BYTE, signature_len: *mut CK_ULONG,
@@ -225,7 +230,8 @@ entry_points! {
         })
     };
 
-    /// Adds the next part of a message, and verifies after the last (PKCS#11 3.2, section 5.16).
+    /// Adds the next part of a message, and verifies the signature after the last part (PKCS#11 3.2,
+    /// section 5.16).
     with_session fn C_VerifyMessageNext(
         session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG, part: *mut CK_BYTE,
         part_len: CK_ULONG, signature: *mut CK_BYTE, signature_len: CK_ULONG,

@@ -3,6 +3,9 @@
 //! This file has the macro that defines the entry points, and the code that runs around each of them.
 //! `functions`, `cryptography`, `messages` and `version_3` list the entry points. `input`, `output`,
 //! `mechanism`, `params` and `template` read and write the application's memory.
+//!
+//! Two hooks surround a function's body. [`WatchedCall`] lets a daemon record the call, or inject an error
+//! from a fault plan. The slot's [`Device`](crate::device::Device) imitates another vendor's library.
 
 mod call;
 mod cryptography;
@@ -38,19 +41,19 @@ pub(crate) use mechanism::RawMechanism;
 #[cfg(test)]
 pub(crate) use numbers::ulong;
 pub(crate) use numbers::{IS_NARROW, narrow, narrow_limit, narrow_value, to_usize, widen, widen_value};
-pub(crate) use output::{OutBuffer, OutBytes, OutList, OutPtr};
+pub(crate) use output::{Negotiation, OutBuffer, OutBytes, OutList, OutPtr};
 
 /// Defines exported entry points. Each has the form `RUNNER fn NAME(ARGUMENTS) BODY;`.
 ///
-/// `RUNNER` is [`with_session`], [`with_module`], [`initializing`] or [`standalone`], and `BODY` is the
-/// closure that the runner calls. The arguments' names appear in recordings, so renaming one changes that
-/// format.
+/// `RUNNER` is [`with_session`], [`with_module`] or [`initializing`], or [`run_call`] if the function needs
+/// none of their preparations. `BODY` is the closure that the runner calls. The arguments' names appear in
+/// recordings of calls, so renaming an argument changes the recording format.
 ///
 /// The body is inside an `unsafe` block, so that it can wrap the arguments in [`InBytes`], [`OutBytes`],
 /// [`InPtr`], [`OutPtr`] and templates. A mechanism argument is already wrapped. A body must only wrap the
 /// arguments and pass them on: checks and decisions belong in safe functions.
 macro_rules! entry_points {
-    ($($(#[$doc:meta])* $kind:ident fn $name:ident(
+    ($($(#[$doc:meta])* $runner:ident fn $name:ident(
         $($argument:ident: $(*$mutable:tt)* $type:ident),* $(,)?
     ) $body:expr;)*) => {
         $(
@@ -72,7 +75,7 @@ macro_rules! entry_points {
                 let function = strongroom_model::Function::$name;
                 $(let $argument = argument!(wrap function, $argument: $type);)*
                 let arguments = [$((stringify!($argument), argument!($argument: $(*$mutable)* $type))),*];
-                $crate::abi::$kind(&Call::new(function, &arguments), $body)
+                $crate::abi::$runner(&Call::new(function, &arguments), $body)
             }
         }
         )*
@@ -88,14 +91,15 @@ fn with_session(call: &Call<'_>, mut body: impl FnMut(&Session) -> Result<()>) -
 /// Does the work of [`with_session`]. It isn't generic, so that it's compiled once and not for each entry
 /// point.
 fn run_in_session(call: &Call<'_>, body: &mut dyn FnMut(&Session) -> Result<()>) -> CK_RV {
-    standalone(call, || {
+    run_call(call, || {
         let module = state::module()?;
         let handle = call.session().unwrap_or_default();
         let session = module.session(handle)?;
 
         if session.client().needs_removal_check() {
-            lost_sessions::check_removal(&module, session.slot(), session.client())?;
-            // Another thread may have noticed the removal first and closed this session.
+            lost_sessions::close_if_removed(&module, session.slot(), session.client())?;
+            // Another thread may have noticed the token's removal first and closed this session. Looking the
+            // session up again fails the call in that case.
             module.session(handle)?;
         }
 
@@ -110,7 +114,8 @@ fn run_in_session(call: &Call<'_>, body: &mut dyn FnMut(&Session) -> Result<()>)
 /// Runs the body of a function that needs `C_Initialize` but takes no session. If the call concerns one slot,
 /// the body runs through that slot's device.
 fn with_module(call: &Call<'_>, mut body: impl FnMut(&Module, &Call<'_>) -> Result<()>) -> CK_RV {
-    // This call may be the first to use a cluster, whose daemon may have started after `C_Initialize`.
+    // A cluster's daemon may have started after `C_Initialize`. Look for it now, so that its fault plan
+    // already applies to this call. Local functions are exempt from fault plans.
     if !call.function().is_local() {
         ignore_panic(|| {
             if let Ok(module) = state::module() {
@@ -119,10 +124,11 @@ fn with_module(call: &Call<'_>, mut body: impl FnMut(&Module, &Call<'_>) -> Resu
         });
     }
 
-    standalone(call, || {
+    run_call(call, || {
         let module = state::module()?;
         let slot = match (call.slot(), module.slots()) {
             (Some(id), _) => module.slot(id).ok(),
+            // `C_WaitForSlotEvent` has no slot argument, but concerns one slot if there is no other.
             (None, [only]) if call.function() == Function::C_WaitForSlotEvent => Some(only),
             (None, _) => None,
         };
@@ -138,33 +144,35 @@ fn with_module(call: &Call<'_>, mut body: impl FnMut(&Module, &Call<'_>) -> Resu
 
 /// Runs the body of `C_Initialize`.
 ///
-/// The body receives a callback that notifies the daemons of the call. The notification can't come first, as
-/// it does for other functions, because only the body reads the configuration that leads to the daemons.
+/// The body receives a callback that notifies the daemons of the call. Other functions notify before their
+/// body runs, but here the daemons are unknown until the body has read the configuration.
 fn initializing(
     call: &Call<'_>,
     body: impl FnOnce(&mut dyn FnMut(&Module) -> Result<()>) -> Result<()>,
 ) -> CK_RV {
     let mut watched = WatchedCall::new(call);
-    let result = run(call.function(), || {
+    let result = run_body(call.function(), || {
         let result = body(&mut |module| watched.notify_initialization(module));
         if result.is_err() {
-            watched.prepare_rejected_initialization();
+            watched.prepare_failed_initialization();
         }
         result
     });
     finish(watched, &result)
 }
 
-/// Runs the body of a function without requiring `C_Initialize`, and applies fault plans and recordings.
-fn standalone(call: &Call<'_>, body: impl FnOnce() -> Result<()>) -> CK_RV {
+/// Runs the body of a function, whether or not the module is initialized. Lets fault plans fail the call,
+/// records it if a recording is active, and converts its result to a return code.
+fn run_call(call: &Call<'_>, body: impl FnOnce() -> Result<()>) -> CK_RV {
+    // Without a fault plan or a recording, only failed calls are reported to the daemons.
     if !strongroom_client::is_watched() {
-        let Err(error) = run(call.function(), body) else { return narrow_code(ReturnCode::OK) };
+        let Err(error) = run_body(call.function(), body) else { return narrow_code(ReturnCode::OK) };
         ignore_panic(|| WatchedCall::new(call).report_failure(&error));
         return narrow_code(error.code);
     }
 
     let mut watched = WatchedCall::new(call);
-    let result = run(call.function(), || watched.notify().and_then(|()| body()));
+    let result = run_body(call.function(), || watched.notify().and_then(|()| body()));
     finish(watched, &result)
 }
 
@@ -189,7 +197,7 @@ fn ignore_panic(observer: impl FnOnce()) {
 }
 
 /// Runs the body of an entry point, converts a panic to `CKR_GENERAL_ERROR`, and logs the result.
-fn run(function: Function, body: impl FnOnce() -> Result<()>) -> Result<()> {
+fn run_body(function: Function, body: impl FnOnce() -> Result<()>) -> Result<()> {
     strongroom_client::begin_call();
     let started = if log::enabled(Level::Trace) { Some(Instant::now()) } else { None };
 

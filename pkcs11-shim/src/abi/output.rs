@@ -19,6 +19,21 @@ pub(crate) struct OutBytes {
     len: *mut CK_ULONG,
 }
 
+/// The outcome of [`OutBytes::negotiate_len`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Negotiation {
+    /// The buffer is large enough, so the caller can produce the output.
+    BufferFits,
+    /// The application has only queried the length. The caller must return without producing output.
+    LengthQuery,
+}
+
+impl Negotiation {
+    pub(crate) fn is_length_query(self) -> bool {
+        self == Self::LengthQuery
+    }
+}
+
 impl OutBytes {
     /// Wraps the pointers from the application.
     ///
@@ -43,15 +58,21 @@ impl OutBytes {
         self.len.is_null()
     }
 
+    /// Fails with `CKR_ARGUMENTS_BAD` if the pointer to the length is null.
+    pub(crate) fn check_len_not_null(&self) -> Result<()> {
+        if self.has_null_len() {
+            return Err(bad_arguments("the pointer to the output's length is NULL"));
+        }
+        Ok(())
+    }
+
     /// Returns the size of the buffer in bytes, or `None` if the application only queries the length.
     ///
     /// # Errors
     ///
     /// `CKR_ARGUMENTS_BAD` if the pointer to the length is null.
     pub(crate) fn capacity(&self) -> Result<Option<CK_ULONG>> {
-        if self.len.is_null() {
-            return Err(bad_arguments("the pointer to the output's length is NULL"));
-        }
+        self.check_len_not_null()?;
         if self.start.is_null() {
             return Ok(None);
         }
@@ -60,21 +81,19 @@ impl OutBytes {
         Ok(Some(unsafe { self.len.read_unaligned() }))
     }
 
-    /// Returns true if the buffer can hold `needed` bytes, so that the caller can produce the output.
-    ///
-    /// For a length query, writes the length and returns false. The caller must then return without output.
+    /// Checks that the buffer can hold `needed` bytes. For a length query, writes that length instead.
     ///
     /// # Errors
     ///
     /// `CKR_BUFFER_TOO_SMALL`, after writing the needed length. `CKR_ARGUMENTS_BAD` if the pointer to the
     /// length is null.
-    pub(crate) fn negotiate_len(&self, needed: usize) -> Result<bool> {
+    pub(crate) fn negotiate_len(&self, needed: usize) -> Result<Negotiation> {
         let (reported_len, result) = match self.capacity()? {
-            Some(capacity) if to_usize(capacity) >= needed => return Ok(true),
+            Some(capacity) if to_usize(capacity) >= needed => return Ok(Negotiation::BufferFits),
             Some(_) => (needed, Err(ReturnCode::BUFFER_TOO_SMALL.into())),
-            // A query never gets the length 0, because some bindings would pass NULL again and loop forever.
-            // The standard allows reporting a length that is larger than the output.
-            None => (needed.max(1), Ok(false)),
+            // Report at least 1 byte. Given a length of 0, some bindings would pass NULL again and loop
+            // forever. The standard allows reporting a length that is larger than the output.
+            None => (needed.max(1), Ok(Negotiation::LengthQuery)),
         };
 
         let reported_len = narrow(reported_len)?;
@@ -84,7 +103,8 @@ impl OutBytes {
         result
     }
 
-    /// Lets the client write a response's data directly into the buffer, which saves a copy.
+    /// Returns the buffer as a [`Destination`]. The cluster's client can write a response's data directly to
+    /// a destination, which saves a copy.
     ///
     /// Returns `None` if there is no buffer, or if the buffer overlaps `input`, which the module may need
     /// again.
@@ -94,7 +114,8 @@ impl OutBytes {
     /// `CKR_ARGUMENTS_BAD` if the pointer to the length is null.
     pub(crate) fn destination(&self, input: &[u8]) -> Result<Option<Destination<'_>>> {
         let Some(capacity) = self.capacity()? else { return Ok(None) };
-        // An application may claim a capacity that is larger than any real buffer.
+        // An application may claim a capacity that is larger than any real buffer, so the length is capped at
+        // the size of a connection's data area.
         let len = to_usize(capacity).min(DATA_CAPACITY);
 
         let start = self.start.addr();
@@ -109,9 +130,9 @@ impl OutBytes {
         Ok(Some(Destination::new(unsafe { VolatileSlice::new(self.start, len) })))
     }
 
-    /// Writes the output's length after the client has filled the [`Self::destination`]. Returns false if the
-    /// client has written nothing there, in which case the output is in the response.
-    pub(crate) fn accept(&self, destination: &Destination<'_>) -> bool {
+    /// If the client has filled the [`Self::destination`], writes the output's length and returns true.
+    /// Returns false if the client has left the destination unused, and has put the output in the response.
+    pub(crate) fn put_len_if_filled(&self, destination: &Destination<'_>) -> bool {
         if destination.filled() == 0 || self.has_null_len() {
             return false;
         }
@@ -128,7 +149,7 @@ impl OutBytes {
     ///
     /// `CKR_BUFFER_TOO_SMALL` or `CKR_ARGUMENTS_BAD`; see [`Self::negotiate_len`].
     pub(crate) fn fill(&self, bytes: &[u8]) -> Result<()> {
-        if !self.negotiate_len(bytes.len())? {
+        if self.negotiate_len(bytes.len())?.is_length_query() {
             return Ok(());
         }
 
@@ -222,7 +243,7 @@ impl OutBuffer {
     /// # Errors
     ///
     /// `CKR_ARGUMENTS_BAD` for a null pointer with a nonzero length, and for an impossible length.
-    pub(crate) fn len(&self) -> Result<usize> {
+    pub(crate) fn checked_len(&self) -> Result<usize> {
         let len = to_usize(self.len);
         if self.start.is_null() && len > 0 {
             return Err(bad_arguments("the pointer to a buffer is NULL, but its length isn't 0"));
@@ -252,9 +273,9 @@ impl OutBuffer {
     ///
     /// # Errors
     ///
-    /// `CKR_ARGUMENTS_BAD` if the part doesn't fit, or if [`Self::len`] rejects the buffer.
-    pub(crate) fn put(&self, offset: usize, part: &[u8]) -> Result<()> {
-        let len = self.len()?;
+    /// `CKR_ARGUMENTS_BAD` if the part doesn't fit, or if [`Self::checked_len`] rejects the buffer.
+    pub(crate) fn put_at(&self, offset: usize, part: &[u8]) -> Result<()> {
+        let len = self.checked_len()?;
         if offset > len || part.len() > len - offset {
             return Err(bad_arguments("the result is longer than the buffer"));
         }
@@ -312,10 +333,10 @@ impl<T: Copy> OutList<T> {
     pub(crate) fn fill(&self, items: &[T]) -> Result<()> {
         self.check_not_null()?;
 
-        // SAFETY: `count` isn't null, so `OutList::new` requires it to be readable.
+        // SAFETY: `self.count` isn't null, so `OutList::new` requires it to be readable.
         let capacity = unsafe { self.count.read_unaligned() };
         let count = narrow(items.len())?;
-        // SAFETY: `count` isn't null, so `OutList::new` requires it to be writable.
+        // SAFETY: `self.count` isn't null, so `OutList::new` requires it to be writable.
         unsafe { self.count.write_unaligned(count) };
 
         if self.is_count_query() {
@@ -350,7 +371,7 @@ mod tests {
             };
             let destination = out.destination(input).unwrap();
             assert_eq!(destination.is_some(), is_apart, "at {at}");
-            assert!(!destination.is_some_and(|unfilled| out.accept(&unfilled)));
+            assert!(!destination.is_some_and(|unfilled| out.put_len_if_filled(&unfilled)));
         }
     }
 
@@ -406,10 +427,10 @@ mod tests {
         // before any access.
         unsafe {
             let room = OutBuffer::new(buffer.as_mut_ptr(), 4);
-            room.put(1, b"abc").unwrap();
-            assert!(room.put(2, b"abc").is_err());
-            assert!(OutBuffer::new(std::ptr::null_mut(), 1).len().is_err());
-            assert!(OutBuffer::new(buffer.as_mut_ptr(), CK_ULONG::MAX).len().is_err());
+            room.put_at(1, b"abc").unwrap();
+            assert!(room.put_at(2, b"abc").is_err());
+            assert!(OutBuffer::new(std::ptr::null_mut(), 1).checked_len().is_err());
+            assert!(OutBuffer::new(buffer.as_mut_ptr(), CK_ULONG::MAX).checked_len().is_err());
         }
         assert_eq!(&buffer, b"\0abc");
     }

@@ -1,4 +1,7 @@
 //! The entry points that PKCS#11 3.0 and 3.2 added, except those in `messages.rs` and `interfaces.rs`.
+//!
+//! Each entry is a C signature followed by a closure (see [`entry_points`]), which wraps the raw pointers and
+//! passes them to a safe function.
 
 use cryptoki_sys::*;
 
@@ -69,7 +72,8 @@ entry_points! {
         operations::wrap_authenticated(
             session,
             mechanism,
-            (wrapping, key),
+            wrapping,
+            key,
             InBytes::new(associated, associated_len),
             OutBytes::new(wrapped, wrapped_len),
         )
@@ -85,13 +89,14 @@ entry_points! {
             session,
             mechanism,
             unwrapping,
-            [InBytes::new(wrapped, wrapped_len), InBytes::new(associated, associated_len)],
+            InBytes::new(wrapped, wrapped_len),
+            InBytes::new(associated, associated_len),
             Template::new(template, count),
             OutPtr::new(key),
         )
     };
 
-    /// Creates a secret key, and a KEM ciphertext of it for a public key (PKCS#11 3.2, section 5.18).
+    /// Creates a secret key, and encapsulates it for a public key (PKCS#11 3.2, section 5.18).
     with_session fn C_EncapsulateKey(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, public: CK_OBJECT_HANDLE,
         template: *mut CK_ATTRIBUTE, count: CK_ULONG, ciphertext: *mut CK_BYTE, ciphertext_len: *mut CK_ULONG,
@@ -130,7 +135,7 @@ entry_points! {
 
     /// Always fails, because no session is asynchronous (PKCS#11 3.2, section 5.21).
     with_session fn C_AsyncGetID(session: CK_SESSION_HANDLE, function: *mut CK_UTF8CHAR, id: *mut CK_ULONG)
-        |_| operations::async_id(InPtr::new(function), &OutPtr::new(id));
+        |_| operations::async_get_id(InPtr::new(function), &OutPtr::new(id));
 
     /// Always fails, because no session is asynchronous (PKCS#11 3.2, section 5.21).
     with_session fn C_AsyncJoin(

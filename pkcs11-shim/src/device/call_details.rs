@@ -1,5 +1,9 @@
-//! Collects details while a recorded call runs: the node that served it, the rejections of the slot's twin,
-//! and the forecast of how CloudHSM would respond.
+//! Collects details for the record of a call while the call runs:
+//!
+//! - The node that served the call.
+//! - The rejections by the slot's *twin*, the imitation of a probed HSM.
+//! - The *forecast*, which predicts whether AWS CloudHSM would accept the call. An [`Objection`] means that
+//!   CloudHSM would reject it, or that its result is unknown.
 
 use std::cell::RefCell;
 use std::mem::ManuallyDrop;
@@ -34,26 +38,26 @@ pub(crate) fn start() {
 }
 
 /// Records a successful request, and forecasts CloudHSM's response to it. Pass the request as it was before
-/// the slot's device adapted it.
+/// the slot's device adapted it. `reply` is `None` if the caller doesn't have the node's response.
 pub(crate) fn record_request(
     session: &Session,
     request: &Request,
     long_data: &[u8],
     reply: Option<&NodeResponse>,
 ) {
-    let is_recorded = update(|details| details.node = reply.map(|reply| reply.node));
+    let is_recorded = update_if_recorded(|details| details.node = reply.map(|reply| reply.node));
 
     if is_recorded && session.client().has_forecasts() {
         let forecaster = &session.slot().device_choice.forecaster;
         if let Err(objection) = forecaster.check_request(session, request, long_data, reply) {
-            update(|details| details.objections.push(objection));
+            update_if_recorded(|details| details.objections.push(objection));
         }
     }
 }
 
 /// Records that the slot's twin has rejected the current call, or would reject it.
 pub(super) fn record_twin_rejection(message: &str) {
-    update(|details| details.twin_rejections.push(message.to_owned()));
+    update_if_recorded(|details| details.twin_rejections.push(message.to_owned()));
 }
 
 /// Adds the collected details to the record of a finished call, and stops collecting.
@@ -69,6 +73,7 @@ pub(crate) fn complete_record(record: CallRecord, call: &Call<'_>, target: Optio
             objections.extend(target.slot.device_choice.forecaster.check_call(call, target).err());
             objections.extend(details.objections);
         } else {
+            // Only successful calls get a forecast.
             objections.push(Objection::Unknown(NoForecast::Failed));
         }
     }
@@ -81,7 +86,7 @@ pub(crate) fn complete_record(record: CallRecord, call: &Call<'_>, target: Optio
 }
 
 /// Applies `edit` to the details of the current call. Returns false if the call isn't recorded.
-fn update(edit: impl FnOnce(&mut CallDetails)) -> bool {
+fn update_if_recorded(edit: impl FnOnce(&mut CallDetails)) -> bool {
     DETAILS.with(|details| {
         let mut details = details.borrow_mut();
         let Some(details) = details.as_mut() else { return false };

@@ -1,4 +1,7 @@
-//! Chooses each slot's device, and the identity that the module as a whole reports in `C_GetInfo`.
+//! Chooses each slot's [`Device`], and the identity that the module as a whole reports in `C_GetInfo`.
+//!
+//! In SoftHSM mode, a slot imitates SoftHSM. Otherwise, it imitates the probed HSM that its configuration
+//! specifies (a *twin*), or else AWS's library if the cluster has the `cloudhsm` profile.
 
 use std::sync::{Arc, OnceLock, RwLock};
 
@@ -16,6 +19,9 @@ use crate::slot::Slot;
 use crate::sync::{read, write};
 use crate::{slot, state, token_directory};
 
+/// The major and minor version of PKCS#11 that the module implements if it imitates no older device.
+const NATIVE_CRYPTOKI_VERSION: (u8, u8) = (3, 2);
+
 /// The device of a slot, and the twin that the device may be built from.
 ///
 /// The device changes only with the cluster's profile: when the client first reaches a remote cluster, or
@@ -25,11 +31,12 @@ pub(crate) struct DeviceChoice {
     twin: OnceLock<Arc<TwinDevice>>,
     /// The cached device, with the profile for which it was chosen.
     chosen: RwLock<Option<(ProfileSettings, Arc<dyn Device>)>>,
+    /// Predicts CloudHSM's results for recorded calls.
     pub(super) forecaster: Forecaster,
 }
 
 impl DeviceChoice {
-    /// Loads the twin that a cluster's configuration names, if any. Call this before the slot gets its
+    /// Loads the twin that a cluster's configuration specifies, if any. Call this before creating the slot's
     /// client.
     ///
     /// # Errors
@@ -56,7 +63,8 @@ impl DeviceChoice {
 }
 
 impl Slot {
-    /// Returns the device that the slot imitates.
+    /// Returns the device that the slot imitates. If the cluster's profile has changed, creates a new device,
+    /// and applies the profile's rule for object handles.
     pub(crate) fn device(&self) -> Arc<dyn Device> {
         let settings = self.profile_settings();
         if let Some((chosen_for, device)) = &*read(&self.device_choice.chosen)
@@ -74,6 +82,7 @@ impl Slot {
 
     fn create_device(&self, settings: ProfileSettings) -> Arc<dyn Device> {
         let twin = self.device_choice.twin().cloned();
+        // Only slots in SoftHSM mode have a directory.
         if let Some(directory) = &self.directory {
             return Arc::new(SoftHsm { directory: directory.clone(), twin });
         }
@@ -103,16 +112,16 @@ pub(crate) fn library_info() -> CK_INFO {
 /// Returns the major and minor version of PKCS#11 that the module claims to implement.
 pub(crate) fn cryptoki_version() -> (u8, u8) {
     if cloudhsm::identity::applies_to_module() {
-        return cloudhsm::identity::CRYPTOKI;
+        return cloudhsm::identity::CRYPTOKI_VERSION;
     }
-    twin::cryptoki_version().unwrap_or((3, 2))
+    twin::cryptoki_version().unwrap_or(NATIVE_CRYPTOKI_VERSION)
 }
 
 /// Returns whether a function must work even on a device that imitates PKCS#11 2.x, which doesn't have it.
 ///
-/// A client chooses its interface before `C_Initialize`, when the module may not know its devices yet. If it
-/// gets a version 3 interface, SunPKCS11 relies on `C_SessionCancel`. With the real device, SunPKCS11 would
-/// get version 2.40, and would cancel operations in another way.
+/// An application chooses its interface before `C_Initialize`, when the module may not know its devices yet.
+/// So it may receive a version 3 interface, with which Java's SunPKCS11 relies on `C_SessionCancel`. The real
+/// device would offer only version 2.40, and SunPKCS11 would then cancel operations in another way.
 pub(crate) fn is_required_by_version_3(function: Function) -> bool {
     function == Function::C_SessionCancel
 }
@@ -124,6 +133,7 @@ pub(crate) fn unknown_slot(module: &Module, id: CK_SLOT_ID) -> Error {
         return Error::new(code, format!("there is no slot {id}; `softhsm2-util --show-slots` lists them"));
     }
 
+    // A slot's ID differs from its index if the slot imitates CloudHSM's IDs.
     if let Some(slot) = module.slots().iter().find(|slot| slot.id() != slot.index() as u64) {
         let message = format!("there is no slot {id}: CloudHSM's IDs have 64 bits, such as {:#x}", slot.id());
         return Quirk::VendorSlotIds.refusal(code, message);

@@ -1,8 +1,9 @@
-//! The device that a slot imitates: AWS CloudHSM, SoftHSM, a twin of another HSM, or none.
+//! The device that a slot imitates: AWS CloudHSM, SoftHSM, another HSM, or none. Another HSM is imitated by
+//! its *twin*, which reproduces the behavior that `strongroom probe` has observed on it.
 //!
-//! A [`Device`] reproduces only what the real device's PKCS#11 library does on its own. Access policy stays
-//! in the node, which enforces it for all libraries. Fault plans apply before the device, so injected errors
-//! reach the application unchanged.
+//! A [`Device`] reproduces only what the real device's PKCS#11 library does on its own. Access policy belongs
+//! to the cluster's nodes, which enforce it for all libraries. Errors from a fault plan are injected before
+//! the device sees the call, so they reach the application unchanged.
 
 pub(crate) mod call_details;
 mod choice;
@@ -37,12 +38,16 @@ pub(crate) trait Device: Send + Sync {
     fn describe_token(&self, _module: &Module, _slot: &Slot, _info: &mut CK_TOKEN_INFO) {}
 
     /// Returns the mechanisms for `C_GetMechanismList`, given the mechanisms that the nodes support.
-    fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
+    fn mechanism_list(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
         node_mechanisms.to_vec()
     }
 
     /// Returns the result of `C_GetMechanismInfo`, given the mechanisms that the nodes support.
-    fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
+    fn mechanism_info(
+        &self,
+        node_mechanisms: &[MechanismEntry],
+        kind: MechanismType,
+    ) -> Result<MechanismEntry> {
         node_mechanisms
             .iter()
             .copied()
@@ -51,7 +56,7 @@ pub(crate) trait Device: Send + Sync {
     }
 
     /// Rejects a call because of its function or its arguments. A check changes no state and sends no
-    /// request.
+    /// request. The default rejects the mechanism numbers that only AWS CloudHSM uses.
     fn check(&self, call: &Call<'_>, _target: Target<'_>) -> Result<()> {
         if let Some(kind) = call.mechanism().map(|mechanism| mechanism.kind())
             && kind.is_cloudhsm_alias()
@@ -72,7 +77,7 @@ pub(crate) trait Device: Send + Sync {
 
     /// Sends a request from a function's body. A device can adapt both the request and the response.
     fn send(&self, session: &Session, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
-        session.send_unchanged(request, options)
+        session.send_without_device(request, options)
     }
 
     /// Returns the error of `C_GetAttributeValue` for an attribute that is missing or sensitive.
@@ -81,18 +86,18 @@ pub(crate) trait Device: Send + Sync {
     }
 
     /// Translates the application's search template into the templates to search for on the nodes.
-    fn searches(&self, template: Attributes) -> Vec<Attributes> {
+    fn search_templates(&self, template: Attributes) -> Vec<Attributes> {
         vec![template]
     }
 
     /// Returns whether `C_FindObjects` with a NULL array returns the number of objects instead of failing.
-    fn counts_found_objects(&self) -> bool {
+    fn allows_count_query(&self) -> bool {
         false
     }
 
     /// Returns whether an operation stays active after an error with this code, although the standard says
     /// that the error terminates the operation. `has_key` is false for a digest.
-    fn keeps_operation(&self, _code: ReturnCode, _has_key: bool) -> bool {
+    fn keeps_operation_after_error(&self, _code: ReturnCode, _has_key: bool) -> bool {
         false
     }
 

@@ -1,9 +1,10 @@
 //! Maps the cluster's 64-bit object handles to 32-bit numbers for the application. Truncation wouldn't work,
 //! because the handles of different objects often differ only in their upper half.
 //!
-//! A handle below 2^31, which belongs to a token object without a logout mark, is its own number. Every other
-//! handle gets a table entry with a number from 2^31 up, which the process never reuses. The entry is removed
-//! when the object is destroyed, or when the session or login that it depends on ends.
+//! A handle below 2^31 is its own number. Such a handle belongs to a token object, and has no *logout mark*,
+//! the high bits that invalidate a private object's handle at a logout. Every other handle is assigned a
+//! table entry with a number from 2^31 up, which the process never reuses. The entry is removed when the
+//! object is destroyed, or when the session or login that it depends on ends.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::BuildHasherDefault;
@@ -21,11 +22,13 @@ const FIRST_NUMBER: u64 = 1 << 31;
 /// The exclusive end of the assigned numbers. Applications would treat `u32::MAX` as -1 or as
 /// `CK_UNAVAILABLE_INFORMATION`.
 const END_NUMBER: u64 = u32::MAX as u64;
-/// The upper half of the handle that stands for a number without an entry. Such a handle is in the range of
-/// built-in objects but belongs to none, so the application gets the same error as for any deleted object.
-const UNKNOWN_PREFIX: u64 = Handle::MAX_TOKEN & !END_NUMBER;
+/// The lower half of a handle.
+const NUMBER_MASK: u64 = u32::MAX as u64;
+/// The upper half of the placeholder handle for a number without an entry. A placeholder is in the range of
+/// built-in objects but matches none of them, so using it fails as it would for a deleted object.
+const UNKNOWN_PREFIX: u64 = Handle::MAX_TOKEN & !NUMBER_MASK;
 /// The maximum number of recently deleted objects that a table keeps track of.
-const MAX_DELETED: usize = 256;
+const MAX_DELETED_OBJECTS: usize = 256;
 
 /// The next number to assign. All slots share this counter and it outlasts `C_Finalize`, so that no old
 /// handle ever becomes valid again.
@@ -34,6 +37,7 @@ static NEXT_NUMBER: AtomicU64 = AtomicU64::new(FIRST_NUMBER);
 /// The mapping between a slot's 64-bit object handles and the 32-bit numbers that the application uses.
 pub(crate) struct HandleTable {
     entries: RwLock<Entries>,
+    /// The counter for new numbers, which is [`NEXT_NUMBER`] except in tests.
     next: &'static AtomicU64,
 }
 
@@ -52,7 +56,7 @@ struct Entry {
     /// The session of this process that owns the object, if it's a session object.
     session: Option<u64>,
     /// Whether a logout removes the entry.
-    ends_with_login: bool,
+    ends_at_logout: bool,
 }
 
 impl Default for HandleTable {
@@ -62,7 +66,8 @@ impl Default for HandleTable {
 }
 
 impl HandleTable {
-    /// Creates a table if `CK_ULONG` has 32 bits, or in portable mode.
+    /// Creates a table if `CK_ULONG` has 32 bits, or in portable mode, which avoids Linux-specific features
+    /// and 64-bit handles.
     pub(crate) fn if_needed() -> Option<Self> {
         if IS_NARROW || strongroom_os::is_portable() { Some(Self::default()) } else { None }
     }
@@ -73,13 +78,13 @@ impl HandleTable {
 
     /// Returns the handle for a number from the application. For a number without an entry, returns a handle
     /// that no object has, which [`is_unknown`] recognizes.
-    pub(crate) fn object(&self, number: u64) -> Handle {
+    pub(crate) fn handle_for(&self, number: u64) -> Handle {
         if number < FIRST_NUMBER {
             return Handle(number);
         }
 
         let handle = read(&self.entries).by_number.get(&number).copied();
-        handle.unwrap_or(Handle(UNKNOWN_PREFIX | (number & END_NUMBER)))
+        handle.unwrap_or(Handle(UNKNOWN_PREFIX | (number & NUMBER_MASK)))
     }
 
     /// Returns the application's number for an object. If the object's entry has been removed since a node
@@ -88,7 +93,7 @@ impl HandleTable {
     /// # Errors
     ///
     /// `CKR_HOST_MEMORY` if the process has used up all numbers.
-    pub(crate) fn number(&self, object: Handle) -> Result<u64> {
+    pub(crate) fn number_for(&self, object: Handle) -> Result<u64> {
         if object.0 < FIRST_NUMBER {
             return Ok(object.0);
         }
@@ -100,9 +105,9 @@ impl HandleTable {
         })
     }
 
-    /// Assigns a number to an object, unless it has one. `creator` is set if that session has just created
-    /// the object as a session object.
-    pub(crate) fn insert(&self, object: Handle, creator: Option<u64>, ends_with_login: bool) {
+    /// Assigns a number to an object, unless it has one. If the object is a new session object, `creator` is
+    /// the session that has created it.
+    pub(crate) fn insert(&self, object: Handle, creator: Option<u64>, ends_at_logout: bool) {
         if object.0 < FIRST_NUMBER {
             return;
         }
@@ -112,14 +117,15 @@ impl HandleTable {
 
         self.update(|entries| {
             if let Some(entry) = entries.by_handle.get_mut(&object.0) {
-                // A search in another thread may have inserted the object before its creator could.
+                // A search in another thread may have inserted the object before its creator could. Keep that
+                // entry's number, and add the owning session.
                 entry.session = creator.or(entry.session);
                 return;
             }
 
             let was_deleted = creator.is_none() && entries.deleted.contains(&object);
             if !was_deleted && let Some(number) = self.new_number() {
-                entries.by_handle.insert(object.0, Entry { number, session: creator, ends_with_login });
+                entries.by_handle.insert(object.0, Entry { number, session: creator, ends_at_logout });
                 entries.by_number.insert(number, object);
             }
         });
@@ -147,7 +153,7 @@ impl HandleTable {
     /// Removes the entries that a logout invalidates: private session objects, and handles with a logout
     /// mark.
     pub(crate) fn end_login(&self) {
-        self.update(|entries| drop(entries.extract(|entry| entry.ends_with_login)));
+        self.update(|entries| drop(entries.extract(|entry| entry.ends_at_logout)));
     }
 
     /// Copies the table for a forked child. The parent's session objects keep their entries when the child
@@ -156,7 +162,7 @@ impl HandleTable {
         let mut entries = self.entries.try_read().map(|entries| entries.clone()).unwrap_or_default();
         for entry in entries.by_handle.values_mut().filter(|entry| entry.session.is_some()) {
             entry.session = None;
-            entry.ends_with_login = false;
+            entry.ends_at_logout = false;
         }
         Self { entries: RwLock::new(entries), next: self.next }
     }
@@ -180,16 +186,17 @@ impl Entries {
     }
 
     fn record_deleted(&mut self, object: Handle) {
-        if self.deleted.len() == MAX_DELETED {
+        if self.deleted.len() == MAX_DELETED_OBJECTS {
             self.deleted.pop_front();
         }
         self.deleted.push_back(object);
     }
 }
 
-/// Returns whether [`HandleTable::object`] has made up this handle for a number without an entry.
+/// Returns whether this is the placeholder that [`HandleTable::handle_for`] returns for a number without an
+/// entry.
 pub(crate) fn is_unknown(handle: Handle) -> bool {
-    handle.0 & !END_NUMBER == UNKNOWN_PREFIX
+    handle.0 & !NUMBER_MASK == UNKNOWN_PREFIX
 }
 
 #[cfg(test)]
@@ -208,9 +215,9 @@ mod tests {
         Handle::session(NodeId(1), 1, serial)
     }
 
-    fn added(table: &HandleTable, object: Handle, session: Option<u64>, ends_with_login: bool) -> u64 {
-        table.insert(object, session, ends_with_login);
-        table.number(object).unwrap()
+    fn added(table: &HandleTable, object: Handle, session: Option<u64>, ends_at_logout: bool) -> u64 {
+        table.insert(object, session, ends_at_logout);
+        table.number_for(object).unwrap()
     }
 
     fn sizes(table: &HandleTable) -> [usize; 2] {
@@ -226,12 +233,12 @@ mod tests {
         for _ in 0..2 {
             let numbers = objects.map(|object| added(&table, object, None, false));
             assert_eq!(numbers, [1, FIRST_NUMBER, FIRST_NUMBER + 1, FIRST_NUMBER + 2, FIRST_NUMBER + 3]);
-            assert_eq!(numbers.map(|number| table.object(number)), objects);
+            assert_eq!(numbers.map(|number| table.handle_for(number)), objects);
         }
         assert!(!objects.into_iter().any(is_unknown));
         for number in [FIRST_NUMBER + 4, END_NUMBER, 1 << 32 | 1, 1 << 32 | FIRST_NUMBER, session_object(1).0]
         {
-            assert!(is_unknown(table.object(number)), "{number:#x}");
+            assert!(is_unknown(table.handle_for(number)), "{number:#x}");
         }
     }
 
@@ -245,7 +252,7 @@ mod tests {
             added(&table, MARKED, None, true),
             added(&table, session_object(4), Some(7), false),
         ];
-        let valid = || numbers.map(|number| !is_unknown(table.object(number)));
+        let valid = || numbers.map(|number| !is_unknown(table.handle_for(number)));
         table.remove(session_object(1));
         assert_eq!(valid(), [false, true, true, true, true]);
         table.end_session(8);
@@ -271,10 +278,10 @@ mod tests {
                 table.end_session(7)
             }
             last = added(&table, object, None, false);
-            assert!(is_unknown(table.object(number)) && is_unknown(table.object(last)));
+            assert!(is_unknown(table.handle_for(number)) && is_unknown(table.handle_for(last)));
         }
         assert_eq!(sizes(&table), [0, 0]);
-        assert_eq!(read(&table.entries).deleted.len(), MAX_DELETED);
+        assert_eq!(read(&table.entries).deleted.len(), MAX_DELETED_OBJECTS);
     }
 
     #[test]
@@ -285,8 +292,8 @@ mod tests {
         let own = added(&child, session_object(2), Some(7), false);
         child.end_session(7);
         child.end_login();
-        assert_eq!(child.object(inherited), session_object(1));
-        assert!(is_unknown(child.object(own)));
+        assert_eq!(child.handle_for(inherited), session_object(1));
+        assert!(is_unknown(child.handle_for(own)));
     }
 
     #[test]
@@ -294,8 +301,8 @@ mod tests {
         let table = table_from(END_NUMBER - 1);
         assert_eq!(added(&table, session_object(1), Some(7), false), END_NUMBER - 1);
         table.insert(session_object(2), Some(7), false);
-        assert_eq!(table.number(session_object(2)).unwrap_err().code, ReturnCode::HOST_MEMORY);
-        assert_eq!(table.number(session_object(1)).unwrap(), END_NUMBER - 1);
-        assert_eq!(table.number(Handle(5)).unwrap(), 5);
+        assert_eq!(table.number_for(session_object(2)).unwrap_err().code, ReturnCode::HOST_MEMORY);
+        assert_eq!(table.number_for(session_object(1)).unwrap(), END_NUMBER - 1);
+        assert_eq!(table.number_for(Handle(5)).unwrap(), 5);
     }
 }

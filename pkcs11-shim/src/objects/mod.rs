@@ -4,7 +4,7 @@ mod points;
 mod read;
 mod search;
 
-use cryptoki_sys::{CK_OBJECT_HANDLE, CK_ULONG};
+use cryptoki_sys::{CK_INVALID_HANDLE, CK_OBJECT_HANDLE, CK_ULONG};
 use strongroom_client::Route;
 use strongroom_model::{AttributeType, Error, Handle, ObjectClass, ObjectLocation, Result, ReturnCode};
 use strongroom_wire::{Request, Response};
@@ -41,8 +41,8 @@ pub(crate) fn copy(
     let handle = resolve_object(session, source)?;
     let mut template = template.attributes()?;
 
-    // The client routes by `CKA_TOKEN`: a new session object must go to the node that has the session's other
-    // objects. So the attribute is set explicitly if the copy inherits it.
+    // The client chooses the node by the template's `CKA_TOKEN`, because a new session object must go to the
+    // node that has the session's other objects. So if the copy inherits the attribute, set it explicitly.
     if !template.contains(AttributeType::TOKEN) {
         template.set(AttributeType::TOKEN, is_token_object(handle));
     }
@@ -66,8 +66,8 @@ pub(crate) fn size(session: &Session, object: CK_OBJECT_HANDLE, size: OutPtr<CK_
     size.check_not_null()?;
     let handle = resolve_object(session, object)?;
 
-    let bytes = send_for_object(session, handle, &Request::ObjectSize { handle })?.into_size()?;
-    size.put(narrow(bytes)?)
+    let size_in_bytes = send_for_object(session, handle, &Request::ObjectSize { handle })?.into_size()?;
+    size.put(narrow(size_in_bytes)?)
 }
 
 /// Implements `C_SetAttributeValue`.
@@ -82,19 +82,19 @@ pub(crate) fn set_attributes(
 
     session.slot().evict_object(handle);
     send_for_object(session, handle, &Request::SetAttributes { handle, template })?;
-    // Another thread may have cached the old attributes again while the request was in flight.
+    // Evict again, because another thread may have cached the old attributes while the request was in flight.
     session.slot().evict_object(handle);
     Ok(())
 }
 
 /// Requests an object's class from a node.
-pub(crate) fn class(session: &Session, object: CK_OBJECT_HANDLE) -> Result<ObjectClass> {
+pub(crate) fn fetch_class(session: &Session, object: CK_OBJECT_HANDLE) -> Result<ObjectClass> {
     let handle = resolve_object(session, object)?;
     Ok(send_for_object(session, handle, &Request::Object { handle })?.into_object()?.class)
 }
 
-/// Returns whether a handle refers to a token object. A handle that is missing from the handle table probably
-/// belonged to a session object, and is treated as one.
+/// Returns whether a handle refers to a token object. A 32-bit handle that the slot no longer knows
+/// ([`is_unknown`]) probably belonged to a session object, and is treated as one.
 fn is_token_object(handle: Handle) -> bool {
     handle.location() == ObjectLocation::Cluster && !is_unknown(handle)
 }
@@ -110,8 +110,8 @@ fn send_for_object(session: &Session, handle: Handle, request: &Request) -> Resu
     session.call(Route::Of(handle), request).map_err(to_object_error)
 }
 
-/// Replaces `CKR_KEY_HANDLE_INVALID` with `CKR_OBJECT_HANDLE_INVALID`, which the object functions must
-/// return.
+/// Replaces `CKR_KEY_HANDLE_INVALID` with `CKR_OBJECT_HANDLE_INVALID`, the code that PKCS#11 specifies for
+/// the object management functions.
 fn to_object_error(error: Error) -> Error {
     match error.code {
         ReturnCode::KEY_HANDLE_INVALID => Error { code: ReturnCode::OBJECT_HANDLE_INVALID, ..error },
@@ -121,7 +121,7 @@ fn to_object_error(error: Error) -> Error {
 
 /// Resolves an object handle from the application, and rejects `CK_INVALID_HANDLE`.
 fn resolve_object(session: &Session, handle: CK_OBJECT_HANDLE) -> Result<Handle> {
-    if handle == 0 {
+    if handle == CK_INVALID_HANDLE {
         return Err(Error::new(ReturnCode::OBJECT_HANDLE_INVALID, "0 isn't a valid object handle"));
     }
     Ok(session.slot().resolve_handle(handle))

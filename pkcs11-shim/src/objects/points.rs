@@ -9,24 +9,30 @@ use strongroom_wire::AttributeResult;
 
 use crate::slot::Slot;
 
-/// Re-encodes the `CKA_EC_POINT` among a key's attributes, if `client.toml` sets the option `ec_point`.
-pub(super) fn convert(slot: &Slot, handle: Handle, results: &mut [(AttributeType, AttributeResult)]) {
-    let Some(form) = slot.existing_client().and_then(|client| client.config().ec_point) else { return };
+/// Re-encodes the `CKA_EC_POINT` among a key's attributes, if `client.toml` sets the option `ec_point`. The
+/// points of other key types are left unchanged.
+pub(super) fn apply_configured_encoding(
+    slot: &Slot,
+    handle: Handle,
+    results: &mut [(AttributeType, AttributeResult)],
+) {
+    let Some(encoding) = slot.existing_client().and_then(|client| client.config().ec_point) else { return };
     let point = results.iter_mut().find(|(kind, _)| *kind == AttributeType::EC_POINT);
     let Some((_, AttributeResult::Value(Value::Bytes(point)))) = point else { return };
 
     let key_type = slot.key_info(handle).ok().and_then(|info| info.key_type);
     if matches!(key_type, Some(KeyType::EcEdwards | KeyType::EcMontgomery)) {
-        *point = encode(form, point).into();
+        *point = encode(encoding, point).into();
     }
 }
 
-fn encode(form: EcPoint, point: &[u8]) -> Vec<u8> {
-    let form = match form {
+/// Converts a point from either encoding to `encoding`.
+fn encode(encoding: EcPoint, point: &[u8]) -> Vec<u8> {
+    let keyword = match encoding {
         EcPoint::Raw => Keyword::RawPoint,
         EcPoint::Der => Keyword::DerPoint,
     };
-    point::convert(point, form)
+    point::convert(point, keyword)
 }
 
 #[cfg(test)]

@@ -23,7 +23,8 @@ pub(crate) fn get_attributes(
     let handle = resolve_object(session, object)?;
 
     let mut types = query.types()?;
-    // `DIGESTED_VALUE` can reveal a sensitive key. Only `C_DigestKey` may read it, never the application.
+    // `DIGESTED_VALUE` is a pseudo-attribute through which `C_DigestKey` reads even a sensitive key. The
+    // application must never receive it, so it isn't requested, and is reported as an invalid type.
     types.retain(|kind| *kind != AttributeType::DIGESTED_VALUE);
     types.sort_unstable();
     types.dedup();
@@ -44,7 +45,7 @@ impl AttributeResults {
                 if types.len() == results.len() =>
             {
                 let mut results: Vec<_> = types.into_iter().zip(results).collect();
-                points::convert(session.slot(), handle, &mut results);
+                points::apply_configured_encoding(session.slot(), handle, &mut results);
                 Ok(Self(results))
             }
             _ => Err(UnexpectedResponse.into()),
@@ -56,8 +57,8 @@ impl AttributeResults {
         Some(&self.0[at].1)
     }
 
-    /// Replaces an error about a sensitive or invalid attribute with the device's error for the first such
-    /// attribute, which may name the attribute.
+    /// Lets the slot's device explain an error about a sensitive or invalid attribute, for example by adding
+    /// the name of the first such attribute. Returns other errors unchanged.
     fn explain(&self, session: &Session, error: Error) -> Error {
         let cause = match error.code {
             ReturnCode::ATTRIBUTE_SENSITIVE => AttributeResult::Sensitive,

@@ -22,7 +22,7 @@ const MAX_CACHED_OBJECTS: usize = 64;
 pub(crate) struct Search {
     /// The objects that nodes have returned, and that the application hasn't received yet.
     found: VecDeque<Handle>,
-    /// The searches on the nodes. A device may turn the application's template into several templates.
+    /// The searches on the nodes. An imitated device may turn the application's template into several.
     node_searches: Vec<strongroom_client::Search>,
 }
 
@@ -35,7 +35,8 @@ pub(crate) fn find_init(session: &Session, template: Template<'_>) -> Result<()>
     }
 
     let templates = match template.search_criteria()? {
-        Some(criteria) => session.device().searches(criteria),
+        Some(criteria) => session.device().search_templates(criteria),
+        // No object can match the template, so the search is empty.
         None => Vec::new(),
     };
     let node_searches =
@@ -47,8 +48,8 @@ pub(crate) fn find_init(session: &Session, template: Template<'_>) -> Result<()>
     Ok(())
 }
 
-/// Implements `C_FindObjects`. With some devices, a NULL array only requests the number of objects, and
-/// doesn't advance the search.
+/// Implements `C_FindObjects`. With some imitated devices, a NULL array only requests the number of objects,
+/// and doesn't advance the search.
 pub(crate) fn find(
     session: &Session,
     objects: OutPtr<CK_OBJECT_HANDLE>,
@@ -56,7 +57,7 @@ pub(crate) fn find(
     count: OutPtr<CK_ULONG>,
 ) -> Result<()> {
     count.check_not_null()?;
-    let is_count_query = objects.is_null() && session.device().counts_found_objects();
+    let is_count_query = objects.is_null() && session.device().allows_count_query();
     if capacity > 0 && !is_count_query {
         objects.check_not_null()?;
     }
@@ -68,7 +69,9 @@ pub(crate) fn find(
         return count.put(narrow(search.count_up_to(session, capacity)?)?);
     }
 
-    let limit = if watched::plan_demands(UnusualAnswer::ShortPage) { capacity.min(1) } else { capacity };
+    // A fault plan can demand one result per call, to test that the application keeps calling.
+    let limit =
+        if watched::fault_plan_demands(UnusualAnswer::ShortPage) { capacity.min(1) } else { capacity };
     let handles = search.take_up_to(session, limit)?;
     if !handles.is_empty() {
         objects.put_all(&handles)?;
@@ -116,17 +119,19 @@ impl Search {
             return Ok(());
         };
         let mut objects =
-            search.fetch_page(|request, route, retry| send_search(session, request, route, retry))?;
+            search.fetch_page(|request, route, reconnect| send_search(session, request, route, reconnect))?;
 
         // A security officer may see only public objects (PKCS#11 usage guide, "Read/write session states").
-        // Nodes also show private objects to officers, because `strongroom key` needs them.
+        // Nodes also return private objects to officers, because `strongroom key` needs them. So with the
+        // `standard` profile, the module removes those objects here.
         let slot = session.slot();
         if slot.role() == Some(Role::Admin) && slot.profile_settings().profile == Profile::Standard {
             objects.retain(|object| !object.private);
         }
 
+        let creator = None;
         for object in &mut objects {
-            slot.register_object(object, None);
+            slot.register_object(object, creator);
         }
         self.found.extend(objects.iter().map(|object| object.handle));
         for object in objects.into_iter().take(MAX_CACHED_OBJECTS) {
@@ -137,19 +142,18 @@ impl Search {
 }
 
 /// Sends one request of a search. [`Session::call`] always waits for a reconnect, so a request that must not
-/// wait goes directly to the client.
+/// wait goes directly to the client, and is recorded here.
 fn send_search(
     session: &Session,
     request: &Request,
     route: Route,
-    retry: ReconnectPolicy,
+    reconnect: ReconnectPolicy,
 ) -> Result<Response> {
-    if retry == ReconnectPolicy::Reconnect {
+    if reconnect == ReconnectPolicy::Reconnect {
         return session.call(route, request);
     }
 
-    let options =
-        SendOptions { route, session: session.handle(), reconnect: retry, ..SendOptions::default() };
+    let options = SendOptions { route, session: session.handle(), reconnect, ..SendOptions::default() };
     let reply = session.client().send(request, options)?;
     call_details::record_request(session, request, &[], Some(&reply));
     Ok(reply.response)

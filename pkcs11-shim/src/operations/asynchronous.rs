@@ -1,7 +1,7 @@
 //! The functions for asynchronous operations (PKCS#11 3.2, section 5.21).
 //!
 //! `C_OpenSession` rejects `CKF_ASYNC_SESSION`, so no call is ever pending. These functions only validate
-//! their arguments, and return the error that the standard specifies for that case.
+//! their arguments, and then return the standard's error for a call that isn't pending.
 
 use cryptoki_sys::{CK_ULONG, CK_UTF8CHAR};
 use strongroom_model::{Error, Result, ReturnCode};
@@ -15,7 +15,7 @@ pub(crate) fn async_complete(function_name: InPtr<CK_UTF8CHAR>) -> Result<()> {
 }
 
 /// Implements `C_AsyncGetID`, which always finds that no call is pending.
-pub(crate) fn async_id(function_name: InPtr<CK_UTF8CHAR>, id: &OutPtr<CK_ULONG>) -> Result<()> {
+pub(crate) fn async_get_id(function_name: InPtr<CK_UTF8CHAR>, id: &OutPtr<CK_ULONG>) -> Result<()> {
     function_name.get_required()?;
     id.check_not_null()?;
     Err(none_pending())

@@ -1,4 +1,5 @@
-//! Runs the calls that start, continue and end a session's operations, under the lock of those operations.
+//! Runs the calls that start, continue and end a session's operations. Each call holds the session's lock on
+//! its operations.
 //!
 //! The entry point passes a [`Selector`] for the kind of operation, and a closure that does the call's work.
 
@@ -10,7 +11,7 @@ use super::cipher::CipherOperation;
 use super::digest::DigestOperation;
 use super::generated_iv::IvWriteback;
 use super::lengths::Direction;
-use super::{ActiveOperation, Nodes, Operations, Progress, Selector, init_operation, step};
+use super::{ActiveOperation, Nodes, Operations, Progress, Selector, init_operation, step_operation};
 use crate::abi::RawMechanism;
 use crate::abi::params::ParsedMechanism;
 use crate::session::Session;
@@ -44,7 +45,7 @@ pub(crate) fn run_step<T: ActiveOperation>(
     select: Selector<T>,
     call: impl FnOnce(&mut T, &dyn Nodes) -> Result<Progress>,
 ) -> Result<()> {
-    step(select(&mut lock(&session.operations)), session, |operation| call(operation, session))
+    step_operation(select(&mut lock(&session.operations)), session, |operation| call(operation, session))
 }
 
 /// Runs one call of a message-based operation (PKCS#11 3.2, sections 5.9 to 5.16). An error drops the current
@@ -76,8 +77,8 @@ pub(crate) fn run_message_final<T>(
     Ok(())
 }
 
-/// Implements `C_EncryptInit`. Unlike other `Init` functions, it may have to keep the application's IV
-/// buffer.
+/// Implements `C_EncryptInit`. Unlike other `Init` functions, it keeps a pointer to the application's IV
+/// buffer if the imitated device generates the IV.
 pub(crate) fn encrypt_init(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
@@ -91,8 +92,8 @@ pub(crate) fn encrypt_init(
     })
 }
 
-/// Implements `C_DigestInit`. The module computes digests itself, so it must check the cluster's profile
-/// here.
+/// Implements `C_DigestInit`. The module computes digests itself, so no node would ever reject the mechanism.
+/// This function therefore checks it against the cluster's profile.
 pub(crate) fn digest_init(session: &Session, mechanism: Option<RawMechanism<'_>>) -> Result<()> {
     run_init(session, Operations::digest, mechanism, |nodes, parsed| {
         if nodes.rejects_mechanism(parsed.mechanism.kind, ck::CKF_DIGEST) {

@@ -52,7 +52,7 @@ impl CheckedKey {
         let ParsedMechanism { mechanism, spec } = parsed;
         let purpose = purpose.into();
 
-        let PurposeRow { flag, verb, .. } = purpose.row();
+        let PurposeInfo { flag, verb, .. } = purpose.info();
         check_mechanism_supports(spec, flag, verb)?;
         if nodes.rejects_mechanism(mechanism.kind, flag) {
             return Err(Error::new(
@@ -68,7 +68,7 @@ impl CheckedKey {
 
     /// Returns the key's handle if the key needs a `CKU_CONTEXT_SPECIFIC` login for each use.
     pub(super) fn key_needing_login(&self) -> Option<Handle> {
-        self.key.always_authenticate.then_some(self.key.handle)
+        if self.key.always_authenticate { Some(self.key.handle) } else { None }
     }
 
     /// Checks that the user has authenticated for this use of the key, if the key has
@@ -97,7 +97,7 @@ impl CheckedKey {
     }
 
     /// Builds the operation for a request. To avoid a copy, this moves the mechanism's parameters out of
-    /// `self`.
+    /// `self`. A caller that needs them again must restore them.
     pub(super) fn take_operation(&mut self, data: Blob) -> Operation {
         let without_params = Mechanism::plain(self.mechanism.kind);
         let mechanism = std::mem::replace(&mut self.mechanism, without_params);
@@ -112,22 +112,23 @@ fn usable_key(
     spec: &MechanismSpec,
     handle: Handle,
 ) -> Result<Arc<ObjectInfo>> {
-    let cached = nodes.key(handle)?;
+    let cached = nodes.key_info(handle)?;
     let Err(rejection) = check_key_usage(purpose, spec, &cached) else { return Ok(cached) };
 
-    // The key's attributes may have changed since they were cached. A rejected call sends no other request,
-    // so without this request, the process would never notice the change.
-    match nodes.fetch_key(handle) {
+    // The key's attributes may have changed since they were cached, so check again with current ones. A
+    // rejected call sends no other request, so the process would otherwise never notice the change.
+    match nodes.fetch_key_info(handle) {
         Ok(current) => {
             check_key_usage(purpose, spec, &current)?;
             Ok(current)
         }
         Err(error) if error.code == ReturnCode::KEY_HANDLE_INVALID => Err(error),
+        // Without current attributes, the rejection stands.
         Err(_) => Err(rejection),
     }
 }
 
-/// Checks that a mechanism has `flag`, such as `CKF_WRAP`. `verb` names that use in the error message.
+/// Checks that a mechanism has `flag`, such as `CKF_WRAP`. `verb`, such as "wrap", is for the error message.
 pub(super) fn check_mechanism_supports(spec: &MechanismSpec, flag: u64, verb: &str) -> Result<()> {
     if !spec.purposes.contains(flag) {
         return Err(Error::new(ReturnCode::MECHANISM_INVALID, format!("{} can't {verb}", spec.name)));
@@ -147,7 +148,7 @@ pub(crate) fn check_key_usage(purpose: Purpose, spec: &MechanismSpec, key: &Obje
         ));
     }
 
-    let PurposeRow { usage, verb, .. } = purpose.row();
+    let PurposeInfo { usage, verb, .. } = purpose.info();
     if !key.usage.allows(usage) || !purpose.allows_class(key.class) {
         return Err(Error::new(
             ReturnCode::KEY_FUNCTION_NOT_PERMITTED,
@@ -155,6 +156,8 @@ pub(crate) fn check_key_usage(purpose: Purpose, spec: &MechanismSpec, key: &Obje
         ));
     }
 
+    // In SoftHSM mode, RSA encryption is exempt from `CKA_ALLOWED_MECHANISMS`. An empty list allows
+    // everything.
     let is_exempt = purpose == Purpose::Encrypt && leniency::encrypts_unlisted(spec.kind);
     if !is_exempt && !key.allowed_mechanisms.is_empty() && !key.allowed_mechanisms.contains(&spec.kind.0) {
         return Err(Error::new(
@@ -165,8 +168,8 @@ pub(crate) fn check_key_usage(purpose: Purpose, spec: &MechanismSpec, key: &Obje
     Ok(())
 }
 
-/// What corresponds to a [`Purpose`] in mechanisms, in keys and in messages.
-struct PurposeRow {
+/// The constants that correspond to a [`Purpose`].
+struct PurposeInfo {
     /// The mechanism flag, such as `CKF_SIGN`.
     flag: u64,
     /// The key attribute, such as `CKA_SIGN`.
@@ -185,10 +188,10 @@ impl Purpose {
         let flag = function.operation()?.flag();
         let all =
             [Self::Encrypt, Self::Decrypt, Self::Sign, Self::Verify, Self::SignRecover, Self::VerifyRecover];
-        all.into_iter().find(|purpose| purpose.row().flag == flag)
+        all.into_iter().find(|purpose| purpose.info().flag == flag)
     }
 
-    const fn row(self) -> PurposeRow {
+    const fn info(self) -> PurposeInfo {
         let (flag, usage, verb) = match self {
             Self::Encrypt => (CKF_ENCRYPT, AttributeType::ENCRYPT, "encrypt"),
             Self::Decrypt => (CKF_DECRYPT, AttributeType::DECRYPT, "decrypt"),
@@ -199,10 +202,11 @@ impl Purpose {
                 (CKF_VERIFY_RECOVER, AttributeType::VERIFY_RECOVER, "verify with recovery")
             }
         };
-        PurposeRow { flag, usage, verb }
+        PurposeInfo { flag, usage, verb }
     }
 
-    /// Returns the kind of stream for this purpose. Signatures with recovery have no multi-part form.
+    /// Returns the kind of multi-part operation on a node for this purpose. Signatures with recovery have no
+    /// multi-part form.
     pub(crate) const fn stream_kind(self) -> Option<StreamKind> {
         match self {
             Self::Encrypt => Some(StreamKind::Encrypt),
@@ -213,7 +217,8 @@ impl Purpose {
         }
     }
 
-    /// Returns whether a key of this class can serve the purpose. Each purpose needs one half of a key pair.
+    /// Returns whether a key of this class can serve the purpose. Each purpose needs either the public or
+    /// the private key of a pair. A secret key can serve every purpose.
     fn allows_class(self, class: ObjectClass) -> bool {
         match self {
             Self::Sign | Self::Decrypt | Self::SignRecover => class != ObjectClass::PublicKey,

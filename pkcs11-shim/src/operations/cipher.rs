@@ -1,4 +1,5 @@
-//! Single-part and multi-part encryption and decryption.
+//! Single-part and multi-part encryption and decryption. A node of the cluster does the work, either in one
+//! request or in a [`Stream`] of requests.
 //!
 //! If the output's length is known in advance, the module sends no request until the application's buffer is
 //! large enough. The length of a padded plaintext isn't known in advance. If the buffer turns out to be too
@@ -10,10 +11,10 @@ use strongroom_wire::{Destination, MIN_LONG_DATA_LEN, Request};
 use super::checked_key::CheckedKey;
 use super::generated_iv::IvWriteback;
 use super::lengths::{CipherLengths, Direction, OutputLen};
-use super::stream::{MAX_BUFFERED, MAX_CHUNK, Stream, response_bytes, split_data};
+use super::stream::{MAX_BUFFERED_LEN, MAX_CHUNK_LEN, Stream, response_bytes, split_data};
 use super::{ActiveOperation, Nodes, OperationInfo, Progress, Route};
 use crate::abi::params::ParsedMechanism;
-use crate::abi::{InBytes, OutBytes, to_usize};
+use crate::abi::{InBytes, Negotiation, OutBytes, to_usize};
 
 /// An active encryption or decryption of one message.
 #[derive(Clone)]
@@ -23,8 +24,8 @@ pub(crate) struct CipherOperation {
     lengths: CipherLengths,
     /// The application's buffer for the IV, if the cluster generates the IV.
     iv_writeback: Option<IvWriteback>,
-    /// Whether the cluster accepts the data only in a single part.
-    is_single_part: bool,
+    /// Whether multi-part calls are rejected, as they are if the cluster generates the IV.
+    is_single_part_only: bool,
     state: State,
 }
 
@@ -34,10 +35,10 @@ enum State {
     Initial,
     /// The module is collecting the parts, because the cipher produces no output before the last part.
     Buffering(Blob),
-    /// The parts go to a node as they arrive. `total` is the number of bytes sent so far.
+    /// The parts go to a node as they arrive. `input_len` is the number of bytes sent so far.
     Streaming {
         stream: Stream,
-        total: u64,
+        input_len: u64,
     },
     /// The output is complete, but the application hasn't received it yet. `input` is the data of a
     /// single-part call, or `None` for the end of a multi-part operation.
@@ -72,13 +73,13 @@ impl CipherOperation {
         algorithm: Algorithm,
     ) -> Result<Self> {
         let lengths = CipherLengths::new(&checked_key.mechanism, algorithm, &checked_key.key)?;
-        let is_single_part = lengths.is_single_part();
+        let is_single_part_only = lengths.is_single_part_only();
         Ok(Self {
             direction,
             checked_key,
             lengths,
             iv_writeback: None,
-            is_single_part,
+            is_single_part_only,
             state: State::Initial,
         })
     }
@@ -86,7 +87,7 @@ impl CipherOperation {
     /// Sets the buffer for an IV that the cluster generates. With such an IV, the data must come in a single
     /// part.
     pub(super) fn with_iv_writeback(self, iv_writeback: Option<IvWriteback>) -> Self {
-        Self { iv_writeback, is_single_part: self.is_single_part || iv_writeback.is_some(), ..self }
+        Self { iv_writeback, is_single_part_only: self.is_single_part_only || iv_writeback.is_some(), ..self }
     }
 
     /// Implements `C_Encrypt` and `C_Decrypt` (PKCS#11 3.2, sections 5.8 and 5.10).
@@ -99,7 +100,8 @@ impl CipherOperation {
         let data = data.bytes()?;
         match &self.state {
             State::Initial => {}
-            // The application is retrying after `CKR_BUFFER_TOO_SMALL`, usually with the same data.
+            // The application is retrying after `CKR_BUFFER_TOO_SMALL`. With the same data, it receives the
+            // pending output. With other data, the operation starts over.
             State::OutputPending { input: Some(previous), .. } => {
                 if previous.as_slice() == data {
                     return self.deliver_pending(out);
@@ -110,17 +112,20 @@ impl CipherOperation {
         }
 
         self.check_login(nodes)?;
-        if !is_ready_for_output(out, self.lengths.single_part_len(self.direction, data.len())?)? {
+        let output_len = self.lengths.single_part_len(self.direction, data.len())?;
+        if negotiate_output_len(out, output_len)?.is_length_query() {
             return Ok(Progress::Continues);
         }
 
         // For long data, the client can write the output directly to the application's buffer.
         let can_skip_copy =
-            (MIN_LONG_DATA_LEN..=MAX_CHUNK).contains(&data.len()) && self.iv_writeback.is_none();
+            (MIN_LONG_DATA_LEN..=MAX_CHUNK_LEN).contains(&data.len()) && self.iv_writeback.is_none();
         let output = if can_skip_copy {
             let destination = out.destination(data)?;
             let output = self.send_in_one_request(nodes, Blob::new(), data, destination.as_ref())?;
-            if destination.is_some_and(|destination| out.accept(&destination)) {
+            if let Some(destination) = destination
+                && out.put_len_if_filled(&destination)
+            {
                 return Ok(Progress::Finished);
             }
             output
@@ -129,6 +134,7 @@ impl CipherOperation {
         };
 
         if out.capacity()?.is_some_and(|capacity| to_usize(capacity) < output.len()) {
+            // Keep the output for a retry. Delivering it now reports its length and `CKR_BUFFER_TOO_SMALL`.
             self.state = State::OutputPending { input: Some(Blob::from(data)), output };
             return self.deliver_pending(out);
         }
@@ -138,15 +144,16 @@ impl CipherOperation {
 
     /// Encrypts or decrypts a complete message. A message that is too long for one request is streamed.
     pub(super) fn process_message(&mut self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
-        if data.len() <= MAX_CHUNK {
+        if data.len() <= MAX_CHUNK_LEN {
             let (data, long_data) = split_data(data);
             return self.send_in_one_request(nodes, data, long_data, None);
         }
 
-        // Opening the stream consumes the parameters, which a retry with other data would need again.
+        // Opening the stream consumes the mechanism's parameters. Restore them afterward, because the
+        // application may retry with other data after `CKR_BUFFER_TOO_SMALL`.
         let mechanism = self.checked_key.mechanism.clone();
         let (stream, mut output) = self.open_stream(nodes, Blob::new(), data)?;
-        output.extend(&stream.finish(nodes, Blob::new())?);
+        output.extend(&stream.finish(nodes)?);
         self.checked_key.mechanism = mechanism;
         Ok(output)
     }
@@ -173,16 +180,19 @@ impl CipherOperation {
         out: &OutBytes,
     ) -> Result<Option<Blob>> {
         let data = data.bytes()?;
-        if self.is_single_part {
+        if self.is_single_part_only {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
                 "the mechanism doesn't support multi-part operations",
             ));
         }
 
-        let total = self.total_input_len()?;
+        let input_len = self.total_input_len()?;
         self.check_login(nodes)?;
-        if !out.negotiate_len(self.lengths.update_len(self.direction, total, data.len()))? {
+        if out
+            .negotiate_len(self.lengths.update_len(self.direction, input_len, data.len()))?
+            .is_length_query()
+        {
             return Ok(None);
         }
         self.feed(nodes, data).map(Some)
@@ -194,18 +204,18 @@ impl CipherOperation {
             return self.deliver_pending(out);
         }
 
-        let total = self.total_input_len()?;
+        let input_len = self.total_input_len()?;
         self.check_login(nodes)?;
-        let output_len = self.lengths.final_len(self.direction, total)?;
-        if !is_ready_for_output(out, output_len)? {
+        let output_len = self.lengths.final_len(self.direction, input_len)?;
+        if negotiate_output_len(out, output_len)?.is_length_query() {
             return Ok(Progress::Continues);
         }
 
         let has_nothing_to_do = self.has_no_data() && output_len.max == 0;
         let result = if has_nothing_to_do { Ok(Blob::new()) } else { self.finish(nodes) };
         let output = match result {
-            // A garbage collector may finalize an operation after the application has destroyed the key. That
-            // succeeds if the last step doesn't need the key.
+            // A garbage collector may finalize an operation after the application has destroyed the key. The
+            // node's error is ignored if the last step has no output and nothing to check.
             Err(error) if error.code == ReturnCode::KEY_HANDLE_INVALID && self.lengths.ends_without_key() => {
                 Blob::new()
             }
@@ -227,9 +237,9 @@ impl CipherOperation {
     ///
     /// `CKR_DATA_LEN_RANGE` or `CKR_ENCRYPTED_DATA_LEN_RANGE` if the message can't end there.
     pub(super) fn remaining_output_len(&self, len: usize) -> Result<usize> {
-        let total = self.total_input_len()?;
-        let update_len = self.lengths.update_len(self.direction, total, len);
-        let final_len = self.lengths.final_len(self.direction, total.saturating_add(len as u64))?;
+        let input_len = self.total_input_len()?;
+        let update_len = self.lengths.update_len(self.direction, input_len, len);
+        let final_len = self.lengths.final_len(self.direction, input_len.saturating_add(len as u64))?;
         Ok(update_len.saturating_add(final_len.max))
     }
 
@@ -240,29 +250,31 @@ impl CipherOperation {
             return Ok(Blob::new());
         }
 
-        // If a request fails, the state stays `Finished`, because the node has then ended the stream.
+        // If a request fails, the state remains `Finished`, because the node has then ended the stream.
         let buffered = match std::mem::replace(&mut self.state, State::Finished) {
-            State::Streaming { stream, total } => {
+            State::Streaming { stream, input_len } => {
                 let output = stream.update(nodes, data)?;
-                self.state = State::Streaming { stream, total: total.saturating_add(data.len() as u64) };
+                self.state =
+                    State::Streaming { stream, input_len: input_len.saturating_add(data.len() as u64) };
                 return Ok(output);
             }
-            State::Buffering(mut buffered) if buffered.len() + data.len() <= MAX_BUFFERED => {
+            State::Buffering(mut buffered) if buffered.len() + data.len() <= MAX_BUFFERED_LEN => {
                 buffered.extend(data);
                 self.state = State::Buffering(buffered);
                 return Ok(Blob::new());
             }
+            // The buffer would overflow, so its content starts a stream.
             State::Buffering(buffered) => buffered,
-            _ if self.lengths.holds_back(self.direction) && data.len() <= MAX_BUFFERED => {
+            _ if self.lengths.holds_back_all_output(self.direction) && data.len() <= MAX_BUFFERED_LEN => {
                 self.state = State::Buffering(Blob::from(data));
                 return Ok(Blob::new());
             }
             _ => Blob::new(),
         };
 
-        let total = (buffered.len() + data.len()) as u64;
+        let input_len = (buffered.len() + data.len()) as u64;
         let (stream, output) = self.open_stream(nodes, buffered, data)?;
-        self.state = State::Streaming { stream, total };
+        self.state = State::Streaming { stream, input_len };
         Ok(output)
     }
 
@@ -270,7 +282,7 @@ impl CipherOperation {
     pub(super) fn finish(&mut self, nodes: &dyn Nodes) -> Result<Blob> {
         match std::mem::replace(&mut self.state, State::Finished) {
             State::Buffering(buffered) => self.send_in_one_request(nodes, buffered, &[], None),
-            State::Streaming { stream, .. } => stream.finish(nodes, Blob::new()),
+            State::Streaming { stream, .. } => stream.finish(nodes),
             _ => self.send_in_one_request(nodes, Blob::new(), &[], None),
         }
     }
@@ -289,7 +301,7 @@ impl CipherOperation {
         match &self.state {
             State::Initial => Ok(0),
             State::Buffering(buffered) => Ok(buffered.len() as u64),
-            State::Streaming { total, .. } => Ok(*total),
+            State::Streaming { input_len, .. } => Ok(*input_len),
             State::OutputPending { .. } | State::Finished => Err(ReturnCode::OPERATION_ACTIVE.into()),
         }
     }
@@ -304,7 +316,8 @@ impl CipherOperation {
         Ok(if out.is_length_query()? { Progress::Continues } else { Progress::Finished })
     }
 
-    /// Encrypts or decrypts a message with one request. The message is either `data` or `long_data`.
+    /// Encrypts or decrypts a message with one request. The message is either `data`, which goes into the
+    /// request, or `long_data`, which is sent without a copy. The other argument is empty.
     fn send_in_one_request(
         &mut self,
         nodes: &dyn Nodes,
@@ -320,8 +333,8 @@ impl CipherOperation {
         };
         let response = nodes.send(route, &request, long_data, destination).map(|reply| reply.response);
 
-        // The parameters move back, because after `CKR_BUFFER_TOO_SMALL` the application may retry with other
-        // data.
+        // Move the parameters back out of the request, because the application may retry with other data
+        // after `CKR_BUFFER_TOO_SMALL`.
         if let Request::Encrypt(operation) | Request::Decrypt(operation) = request {
             self.checked_key.mechanism = operation.mechanism;
         }
@@ -335,7 +348,7 @@ impl CipherOperation {
 
     /// Opens a stream on a node, and sends the buffered data followed by `rest`.
     fn open_stream(&mut self, nodes: &dyn Nodes, buffered: Blob, rest: &[u8]) -> Result<(Stream, Blob)> {
-        if self.is_single_part || !self.lengths.can_stream() {
+        if self.is_single_part_only || !self.lengths.can_stream() {
             return Err(Error::new(
                 self.direction.length_error(),
                 "the mechanism doesn't support data that is longer than the key",
@@ -367,10 +380,8 @@ impl ActiveOperation for CipherOperation {
     }
 }
 
-/// Returns true if the request for an output of `len` should be sent, and false after handling a length
-/// query.
-///
-/// If `len` is only an upper bound, any buffer is accepted, since the actual output may still fit.
-fn is_ready_for_output(out: &OutBytes, len: OutputLen) -> Result<bool> {
-    if out.is_length_query()? || len.exact { out.negotiate_len(len.max) } else { Ok(true) }
+/// Like [`OutBytes::negotiate_len`], but accepts a buffer of any size if `len` is only an upper bound. The
+/// actual output may still fit in that case.
+fn negotiate_output_len(out: &OutBytes, len: OutputLen) -> Result<Negotiation> {
+    if out.is_length_query()? || len.exact { out.negotiate_len(len.max) } else { Ok(Negotiation::BufferFits) }
 }

@@ -30,13 +30,13 @@ impl DigestOperation {
         Ok(Self { kind: parsed.mechanism.kind, hasher: Hasher::new(hash), has_parts: false })
     }
 
-    /// Implements `C_Digest` (PKCS#11 3.2, section 5.12). In SoftHSM mode, it can also finish a multi-part
-    /// digest.
+    /// Implements `C_Digest` (PKCS#11 3.2, section 5.12). In SoftHSM mode ([`leniency`]), it can also finish
+    /// a multi-part digest.
     pub(crate) fn single_part(&mut self, data: InBytes<'_>, out: &OutBytes) -> Result<Progress> {
         if self.has_parts && !leniency::is_enabled() {
             return Err(ReturnCode::OPERATION_ACTIVE.into());
         }
-        if !out.negotiate_len(self.hasher.len())? {
+        if out.negotiate_len(self.hasher.len())?.is_length_query() {
             return Ok(Progress::Continues);
         }
 
@@ -55,16 +55,17 @@ impl DigestOperation {
         Ok(Progress::Continues)
     }
 
-    /// Implements `C_DigestKey`. The module hashes the key's value itself, so the value must be readable,
-    /// except in SoftHSM mode.
+    /// Implements `C_DigestKey`. The module reads the key's value from a node and hashes it. Outside SoftHSM
+    /// mode, the key must therefore be a secret key that the application could read itself.
     pub(crate) fn update_with_key(&mut self, nodes: &dyn Nodes, handle: Handle) -> Result<Progress> {
-        let key = nodes.key(handle)?;
+        let key = nodes.key_info(handle)?;
         if key.class != ObjectClass::SecretKey && !leniency::is_enabled() {
             return Err(indigestible(handle));
         }
 
         let mut types = vec![AttributeType::VALUE];
-        // SoftHSM also digests keys whose value is unreadable, except with MD5.
+        // SoftHSM also digests keys whose value is unreadable, except with MD5. The pseudo-attribute
+        // `DIGESTED_VALUE` returns the value of such a key.
         if leniency::is_enabled() && self.kind != MechanismType::MD5 {
             types.push(AttributeType::DIGESTED_VALUE);
         }
@@ -81,7 +82,7 @@ impl DigestOperation {
 
     /// Implements `C_DigestFinal`.
     pub(crate) fn finalize(&mut self, out: &OutBytes) -> Result<Progress> {
-        if !out.negotiate_len(self.hasher.len())? {
+        if out.negotiate_len(self.hasher.len())?.is_length_query() {
             return Ok(Progress::Continues);
         }
 

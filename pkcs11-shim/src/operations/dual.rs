@@ -1,19 +1,19 @@
 //! The dual functions, such as `C_DigestEncryptUpdate`, which pass one part to two operations (PKCS#11 3.2,
 //! section 5.17).
 //!
-//! The cipher runs first. If it produces no output because of an error, a small buffer or a length query, the
-//! second operation receives no data either.
+//! The cipher runs first. The second operation, such as the digest, receives the plaintext only if the cipher
+//! has processed the part. It receives nothing after an error, a buffer that is too small, or a length query.
 
 use strongroom_model::{Blob, Result, ReturnCode};
 
 use super::cipher::CipherOperation;
 use super::lengths::Direction;
-use super::{ActiveOperation, Nodes, Progress, Selector, step};
+use super::{ActiveOperation, Nodes, Progress, Selector, step_operation};
 use crate::abi::{InBytes, OutBytes};
 use crate::session::Session;
 use crate::sync::lock;
 
-/// Encrypts or decrypts a part, and then has `update_second` pass the plaintext to the second operation.
+/// Encrypts or decrypts a part, and then calls `update_second` with the second operation and the plaintext.
 pub(crate) fn run_dual<T: ActiveOperation>(
     session: &Session,
     direction: Direction,
@@ -38,7 +38,7 @@ pub(crate) fn run_dual<T: ActiveOperation>(
         Direction::Encrypt => Blob::from(part.bytes()?),
         Direction::Decrypt => output.clone(),
     };
-    step(select_second(&mut operations), session, |second| {
+    step_operation(select_second(&mut operations), session, |second| {
         update_second(second, session, InBytes::from_slice(&plaintext))
     })?;
 
@@ -53,7 +53,7 @@ fn run_cipher(
     out: &OutBytes,
 ) -> Result<Option<Blob>> {
     let mut output = None;
-    step(cipher, nodes, |operation| {
+    step_operation(cipher, nodes, |operation| {
         output = operation.process_part(nodes, part, out)?;
         Ok(Progress::Continues)
     })?;

@@ -23,8 +23,8 @@ pub(super) struct IvWriteback(OutBuffer);
 unsafe impl Send for IvWriteback {}
 
 impl IvWriteback {
-    /// If the device generates the IV, removes the application's IV from `parsed` and returns the IV's
-    /// buffer.
+    /// If the device generates the IV, removes the application's IV from `parsed`, and returns the buffer for
+    /// the generated IV. `mechanism` is the raw form of `parsed`.
     ///
     /// # Errors
     ///
@@ -50,10 +50,10 @@ impl IvWriteback {
         Ok(Some(Self(unsafe { mechanism.gcm_iv_buffer()? })))
     }
 
-    /// Writes the IV at the start of a node's output to `pIv`, and returns the rest of the output.
+    /// Splits the IV off the front of a node's output, writes it to `pIv`, and returns the rest.
     pub(super) fn deliver(self, output: &[u8]) -> Result<Blob> {
         let (iv, rest) = output.split_at_checked(GENERATED_IV).ok_or(ReturnCode::DEVICE_ERROR)?;
-        self.0.put(0, iv)?;
+        self.0.put_at(0, iv)?;
         Ok(Blob::from(rest))
     }
 }

@@ -62,11 +62,10 @@ pub(crate) fn wrap_key(
     out: OutBytes,
 ) -> Result<()> {
     let slot = session.slot();
-    // This rejects a null pointer to the length before any other check.
-    out.capacity()?;
+    out.check_len_not_null()?;
     let mechanism = require_mechanism(mechanism)?;
     if let Some(params) = WrapParams::read(mechanism)? {
-        return params.wrap(session, (slot.resolve_handle(wrapping), slot.resolve_handle(key)), &out);
+        return params.wrap(session, slot.resolve_handle(wrapping), slot.resolve_handle(key), &out);
     }
 
     let mut parsed = mechanism.parse()?;
@@ -74,8 +73,9 @@ pub(crate) fn wrap_key(
     let mut wrapped = keys::wrap(session, parsed, slot.resolve_handle(wrapping), slot.resolve_handle(key))?;
 
     if let Some(iv_writeback) = iv_writeback {
-        // A length query must not write the IV, because the next call needs the zeros in `pIv`.
-        if !out.negotiate_len(wrapped.len().saturating_sub(GENERATED_IV))? {
+        // The node's output starts with the IV that it has generated. A length query must not write that IV
+        // to `pIv`, because the device may require `pIv` to be all zeros in the call that follows.
+        if out.negotiate_len(wrapped.len().saturating_sub(GENERATED_IV))?.is_length_query() {
             return Ok(());
         }
         wrapped = iv_writeback.deliver(&wrapped)?;
@@ -120,7 +120,7 @@ pub(crate) fn derive_key(
     let slot = session.slot();
     let (mut parsed, outputs) = require_mechanism(mechanism)?.parse_with_outputs()?;
 
-    // The parameters of a derivation can refer to further keys, still by the application's handles.
+    // The parameters can refer to other keys by the application's handles, so translate those too.
     for handle in parsed.mechanism.params.keys_mut() {
         *handle = slot.resolve_handle(narrow(handle.0)?);
     }
@@ -133,7 +133,7 @@ pub(crate) fn derive_key(
         .and_then(|template| keys::derive(session, parsed, slot.resolve_handle(base), template))
         .and_then(|created| put_keys(slot, &key, &outputs, created));
     if derived.is_err() {
-        outputs.invalidate()?;
+        outputs.invalidate_additional_keys()?;
     }
     derived
 }
@@ -160,13 +160,15 @@ fn put_keys(
 pub(crate) fn wrap_authenticated(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
-    (wrapping, key): (CK_OBJECT_HANDLE, CK_OBJECT_HANDLE),
+    wrapping: CK_OBJECT_HANDLE,
+    key: CK_OBJECT_HANDLE,
     associated: InBytes<'_>,
     out: OutBytes,
 ) -> Result<()> {
     let slot = session.slot();
-    let keys = (slot.resolve_handle(wrapping), slot.resolve_handle(key));
-    authenticated_wrap::wrap(session, require_mechanism(mechanism)?, keys, associated, &out)
+    let wrapping = slot.resolve_handle(wrapping);
+    let key = slot.resolve_handle(key);
+    authenticated_wrap::wrap(session, require_mechanism(mechanism)?, wrapping, key, associated, &out)
 }
 
 /// Implements `C_UnwrapKeyAuthenticated`.
@@ -174,7 +176,8 @@ pub(crate) fn unwrap_authenticated(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
     unwrapping: CK_OBJECT_HANDLE,
-    wrapped_and_associated: [InBytes<'_>; 2],
+    wrapped: InBytes<'_>,
+    associated: InBytes<'_>,
     template: Template<'_>,
     key: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
@@ -184,8 +187,7 @@ pub(crate) fn unwrap_authenticated(
     let template = template.attributes()?;
 
     let unwrapping = slot.resolve_handle(unwrapping);
-    let created =
-        authenticated_wrap::unwrap(session, mechanism, unwrapping, wrapped_and_associated, template)?;
+    let created = authenticated_wrap::unwrap(session, mechanism, unwrapping, wrapped, associated, template)?;
     key.put(slot.application_handle(created)?)
 }
 

@@ -1,7 +1,7 @@
 //! Sends the requests that generate, wrap, unwrap, derive and encapsulate keys.
 //!
-//! The node validates these requests. The module adds the check that a node can't make: whether the session
-//! may create token objects.
+//! The node that receives a request validates it. But a node doesn't know whether the session is read-only,
+//! so [`Nodes::create_objects`] checks whether the session may create token objects.
 
 use strongroom_model::algorithm_sizes::ML_KEM_CIPHERTEXTS;
 use strongroom_model::ck::{
@@ -64,7 +64,8 @@ pub(super) fn wrap(
 ) -> Result<Blob> {
     let mechanism = require_support(parsed, CKF_WRAP, "wrap")?;
 
-    // A session key exists on only one node, so the request is routed by whichever key may be a session key.
+    // A token key is on all nodes, but a session key is on only one. So route by the wrapping key if it's a
+    // session key, and otherwise by the key to wrap.
     let route =
         if wrapping.location() == ObjectLocation::Cluster { Route::Of(key) } else { Route::Of(wrapping) };
     response_bytes(nodes.call(route, &Request::Wrap { mechanism, wrapping, key })?)
@@ -135,10 +136,10 @@ pub(super) fn encapsulate(
     out: &OutBytes,
 ) -> Result<Option<Handle>> {
     let mechanism = require_support(parsed, CKF_ENCAPSULATE, "encapsulate")?;
-    let mut key = nodes.key(public)?;
+    let mut key = nodes.key_info(public)?;
     if !key.usage.allows(AttributeType::ENCAPSULATE) {
-        // The key's attributes may have changed since they were cached.
-        key = nodes.fetch_key(public)?;
+        // The cached attribute may be outdated, so fetch it again before rejecting the key.
+        key = nodes.fetch_key_info(public)?;
     }
 
     let len = ciphertext_len(&key)?;
@@ -148,7 +149,7 @@ pub(super) fn encapsulate(
             format!("key {public} can't encapsulate: its CKA_ENCAPSULATE isn't true"),
         ));
     }
-    if !out.negotiate_len(len)? {
+    if out.negotiate_len(len)?.is_length_query() {
         return Ok(None);
     }
 
@@ -159,7 +160,8 @@ pub(super) fn encapsulate(
     Ok(Some(object.handle))
 }
 
-/// Returns the length of the ciphertext for an ML-KEM public key (FIPS 203, table 3).
+/// Returns the length of the ciphertext for an ML-KEM public key (FIPS 203, table 3). For such a key, `size`
+/// is the parameter set.
 fn ciphertext_len(public: &ObjectInfo) -> Result<usize> {
     match (public.key_type, u64::from(public.size)) {
         (Some(KeyType::MlKem), CKP_ML_KEM_512) => Ok(ML_KEM_CIPHERTEXTS[0]),
@@ -189,7 +191,8 @@ pub(super) fn decapsulate(
     })
 }
 
-/// Returns the mechanism if it has `flag`, such as `CKF_WRAP`. `verb` names that use in the error message.
+/// Returns the mechanism if it has `flag`, such as `CKF_WRAP`. `verb`, such as "wrap", is for the error
+/// message.
 fn require_support(parsed: ParsedMechanism, flag: u64, verb: &str) -> Result<Mechanism> {
     check_mechanism_supports(parsed.spec, flag, verb)?;
     Ok(parsed.mechanism)
@@ -200,8 +203,9 @@ fn create_key(
     nodes: &dyn Nodes,
     used_keys: &[Handle],
     template: Attributes,
-    request: impl FnOnce(Attributes) -> Request,
+    build_request: impl FnOnce(Attributes) -> Request,
 ) -> Result<Handle> {
-    let info = nodes.create_objects(&[&template.clone()], used_keys, &request(template))?.into_object()?;
+    let info =
+        nodes.create_objects(&[&template.clone()], used_keys, &build_request(template))?.into_object()?;
     Ok(info.handle)
 }

@@ -1,5 +1,5 @@
 //! Computes the lengths of signatures and of cipher output, so that the module can respond to a length query
-//! and detect a small buffer without a request.
+//! and detect a buffer that is too small, without a request to a node.
 //!
 //! The algorithm table has a rule for each algorithm ([`ResultLength`]). This file applies that rule to the
 //! key, the parameters and the data.
@@ -12,12 +12,14 @@ use strongroom_wire::StreamKind;
 
 /// The longest input for which the calculations in this file can't overflow.
 const MAX_LEN: usize = usize::MAX / 4;
+/// The length of a ChaCha20 nonce in RFC 8439, in bytes.
+const IETF_CHACHA20_NONCE_LEN: usize = 12;
 
-/// The result of [`signature`] for an algorithm whose signatures vary in length.
+/// The result of [`signature_len`] for an algorithm whose signatures vary in length.
 pub(super) const VARIABLE_LEN: usize = 0;
-/// The maximum length of a variable-length signature in bytes. It exceeds the signatures of HSS, XMSS and
-/// XMSS^MT (PKCS#11 3.2, sections 6.65 and 6.66).
-pub(super) const MAX_SIGNATURE: usize = 128 * 1024;
+/// The maximum length of a variable-length signature in bytes. No signature of HSS, XMSS or XMSS^MT is longer
+/// (PKCS#11 3.2, sections 6.65 and 6.66).
+pub(super) const MAX_SIGNATURE_LEN: usize = 128 * 1024;
 
 /// Whether a cipher encrypts or decrypts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,18 +48,18 @@ pub(super) enum CipherLengths {
     /// OFB or CFB, whose output is as long as the input.
     Bytes,
     /// CTR or ChaCha20, whose counter overflows after `max_len` bytes.
-    Counted { max_len: u64 },
-    /// CTS or XTS, which need at least one block. The cipher holds back at least `held` bytes until more data
-    /// arrives.
+    CounterMode { max_len: u64 },
+    /// CTS or XTS, which use ciphertext stealing and need at least one block. The cipher holds back the last
+    /// `held` bytes or more, until further data arrives.
     Stealing { held: usize },
     /// GCM, which appends a tag.
-    Tagged { tag: usize },
+    Gcm { tag: usize },
     /// CCM or ChaCha20-Poly1305, which append a tag and produce all output at the end. CCM's parameters
     /// declare the plaintext's length.
-    Sealed { tag: usize, declared_len: Option<u64> },
-    /// `CKM_CLOUDHSM_AES_GCM`, which also puts the IV in front of the ciphertext, and takes only a single
-    /// part.
-    Prefixed { tag: usize },
+    BufferedAead { tag: usize, declared_len: Option<u64> },
+    /// `CKM_CLOUDHSM_AES_GCM`, which puts the IV in front of the ciphertext and appends a tag. It takes only
+    /// a single part.
+    GcmWithIv { tag: usize },
     /// AES key wrap (RFC 3394).
     KeyWrap,
     /// AES key wrap (RFC 3394) of data with PKCS#7 padding.
@@ -71,11 +73,12 @@ pub(super) enum CipherLengths {
 /// # Errors
 ///
 /// `CKR_MECHANISM_INVALID` for an algorithm that doesn't sign.
-pub(super) fn signature(algorithm: Algorithm, key: &ObjectInfo) -> Result<usize> {
+pub(super) fn signature_len(algorithm: Algorithm, key: &ObjectInfo) -> Result<usize> {
     match algorithm.result_length() {
         Some(ResultLength::Modulus | ResultLength::RsaBlock { .. }) => Ok(key_len(key)),
         Some(ResultLength::TwiceOrder) => Ok(2 * key_len(key)),
         Some(ResultLength::TwiceSubprime) => Ok(2 * usize::from(key.subprime_bits).div_ceil(8)),
+        // An EdDSA encoding needs one bit more than the key's size, which adds a byte for Ed448.
         Some(ResultLength::PointAndScalar) => Ok(2 * (key.size as usize / 8 + 1)),
         Some(ResultLength::OfSet(lengths)) => len_for_parameter_set(lengths, key),
         Some(ResultLength::Variable) => Ok(VARIABLE_LEN),
@@ -142,22 +145,23 @@ impl CipherLengths {
             (ResultLength::Bytes, _) => Ok(Self::Bytes),
             (ResultLength::Ctr, Params::Ctr { bits, block }) => {
                 let max_counter = u128::MAX.checked_shr(128 - u32::from(*bits)).unwrap_or(0);
-                Ok(Self::counted(u128::from_be_bytes(*block) & max_counter, max_counter, AES_BLOCK))
+                Ok(Self::counter_mode(u128::from_be_bytes(*block) & max_counter, max_counter, AES_BLOCK))
             }
             (ResultLength::ChaCha20, Params::ChaCha20 { counter, nonce }) => {
-                // With a 96-bit nonce, the counter has 32 bits (RFC 8439).
-                let max_counter = if nonce.len() == 12 { u64::from(u32::MAX) } else { u64::MAX };
-                Ok(Self::counted((*counter).into(), max_counter.into(), CHACHA20_BLOCK))
+                // With a 96-bit nonce, the counter has 32 bits (RFC 8439). Otherwise, it has 64.
+                let max_counter =
+                    if nonce.len() == IETF_CHACHA20_NONCE_LEN { u64::from(u32::MAX) } else { u64::MAX };
+                Ok(Self::counter_mode((*counter).into(), max_counter.into(), CHACHA20_BLOCK))
             }
             (ResultLength::Stealing { held }, _) => Ok(Self::Stealing { held }),
             (ResultLength::Ccm, Params::Ccm { mac_len, data_len, .. }) => {
-                Ok(Self::Sealed { tag: usize::from(*mac_len), declared_len: Some(*data_len) })
+                Ok(Self::BufferedAead { tag: usize::from(*mac_len), declared_len: Some(*data_len) })
             }
-            (ResultLength::Sealed { tag }, _) => Ok(Self::Sealed { tag, declared_len: None }),
+            (ResultLength::Sealed { tag }, _) => Ok(Self::BufferedAead { tag, declared_len: None }),
             (ResultLength::Gcm, Params::Gcm { tag_bits, .. }) => {
                 let tag = usize::from(*tag_bits) / 8;
-                let is_prefixed = mechanism.kind == MechanismType::CLOUDHSM_AES_GCM;
-                Ok(if is_prefixed { Self::Prefixed { tag } } else { Self::Tagged { tag } })
+                let has_iv_prefix = mechanism.kind == MechanismType::CLOUDHSM_AES_GCM;
+                Ok(if has_iv_prefix { Self::GcmWithIv { tag } } else { Self::Gcm { tag } })
             }
             (ResultLength::KeyWrap, _) => Ok(Self::KeyWrap),
             (ResultLength::KeyWrapPkcs7, _) => Ok(Self::KeyWrapPkcs7),
@@ -167,38 +171,40 @@ impl CipherLengths {
     }
 
     /// Returns the rule for a block counter that starts at `first_counter` and must not exceed `max_counter`.
-    fn counted(first_counter: u128, max_counter: u128, block_len: usize) -> Self {
+    fn counter_mode(first_counter: u128, max_counter: u128, block_len: usize) -> Self {
         let blocks = max_counter.saturating_sub(first_counter).saturating_add(1);
-        Self::Counted { max_len: u64::try_from(blocks.saturating_mul(block_len as u128)).unwrap_or(u64::MAX) }
-    }
-
-    /// Returns whether the cipher holds back all output until after the last part.
-    pub(super) fn holds_back(self, direction: Direction) -> bool {
-        match self {
-            Self::Rsa { .. } | Self::KeyWrap | Self::KeyWrapPkcs7 | Self::KeyWrapPad => true,
-            Self::Sealed { .. } | Self::Prefixed { .. } => true,
-            Self::Tagged { .. } => direction == Direction::Decrypt,
-            Self::Blocks(_) | Self::Padded(_) | Self::Stealing { .. } => false,
-            Self::Bytes | Self::Counted { .. } => false,
+        Self::CounterMode {
+            max_len: u64::try_from(blocks.saturating_mul(block_len as u128)).unwrap_or(u64::MAX),
         }
     }
 
-    /// Returns whether a multi-part message can end without using the key, because its end has no output and
-    /// no tag or padding to check.
+    /// Returns whether the cipher holds back all output until after the last part.
+    pub(super) fn holds_back_all_output(self, direction: Direction) -> bool {
+        match self {
+            Self::Rsa { .. } | Self::KeyWrap | Self::KeyWrapPkcs7 | Self::KeyWrapPad => true,
+            Self::BufferedAead { .. } | Self::GcmWithIv { .. } => true,
+            Self::Gcm { .. } => direction == Direction::Decrypt,
+            Self::Blocks(_) | Self::Padded(_) | Self::Stealing { .. } => false,
+            Self::Bytes | Self::CounterMode { .. } => false,
+        }
+    }
+
+    /// Returns whether a multi-part message can end without using the key. That is the case if the final call
+    /// produces no output, and has no tag or padding to check.
     pub(super) fn ends_without_key(self) -> bool {
-        matches!(self, Self::Blocks(_) | Self::Bytes | Self::Counted { .. })
+        matches!(self, Self::Blocks(_) | Self::Bytes | Self::CounterMode { .. })
     }
 
     /// Returns whether a node accepts the data as a stream of several requests.
     pub(super) fn can_stream(self) -> bool {
         let needs_whole_message =
             matches!(self, Self::Rsa { .. } | Self::KeyWrap | Self::KeyWrapPkcs7 | Self::KeyWrapPad);
-        !needs_whole_message && !self.is_single_part()
+        !needs_whole_message && !self.is_single_part_only()
     }
 
     /// Returns whether the module rejects multi-part calls, as AWS's library does for `CKM_CLOUDHSM_AES_GCM`.
-    pub(super) fn is_single_part(self) -> bool {
-        matches!(self, Self::Prefixed { .. })
+    pub(super) fn is_single_part_only(self) -> bool {
+        matches!(self, Self::GcmWithIv { .. })
     }
 
     /// Returns the length of the output for a whole message of `len` bytes.
@@ -221,15 +227,17 @@ impl CipherLengths {
         match self {
             Self::Rsa { modulus, overhead } => len + overhead <= modulus,
             Self::Blocks(block) => len.is_multiple_of(block),
-            // Only XTS holds back exactly one block, and it limits the length of a data unit.
+            // This is XTS, the only mode that holds back exactly one block. It limits a data unit's length.
             Self::Stealing { held: AES_BLOCK } => (AES_BLOCK..=MAX_DATA_UNIT).contains(&len),
             Self::Stealing { .. } => len >= AES_BLOCK,
-            Self::Counted { max_len } => len as u64 <= max_len,
-            Self::Sealed { declared_len, .. } => declared_len.is_none_or(|declared| declared == len as u64),
+            Self::CounterMode { max_len } => len as u64 <= max_len,
+            Self::BufferedAead { declared_len, .. } => {
+                declared_len.is_none_or(|declared| declared == len as u64)
+            }
             Self::KeyWrap => len >= 2 * SEMIBLOCK && len.is_multiple_of(SEMIBLOCK),
             Self::KeyWrapPkcs7 => len >= SEMIBLOCK,
             Self::KeyWrapPad => len > 0,
-            Self::Padded(_) | Self::Bytes | Self::Tagged { .. } | Self::Prefixed { .. } => true,
+            Self::Padded(_) | Self::Bytes | Self::Gcm { .. } | Self::GcmWithIv { .. } => true,
         }
     }
 
@@ -237,12 +245,12 @@ impl CipherLengths {
     fn can_decrypt(self, len: usize) -> bool {
         match self {
             Self::Rsa { modulus, .. } => len == modulus,
-            Self::Blocks(_) | Self::Bytes | Self::Counted { .. } | Self::Stealing { .. } => {
+            Self::Blocks(_) | Self::Bytes | Self::CounterMode { .. } | Self::Stealing { .. } => {
                 self.can_encrypt(len)
             }
             Self::Padded(block) => len > 0 && len.is_multiple_of(block),
-            Self::Tagged { tag } | Self::Sealed { tag, .. } => len >= tag && self.can_encrypt(len - tag),
-            Self::Prefixed { tag } => len >= GENERATED_IV + tag,
+            Self::Gcm { tag } | Self::BufferedAead { tag, .. } => len >= tag && self.can_encrypt(len - tag),
+            Self::GcmWithIv { tag } => len >= GENERATED_IV + tag,
             Self::KeyWrap | Self::KeyWrapPkcs7 => len >= 3 * SEMIBLOCK && len.is_multiple_of(SEMIBLOCK),
             Self::KeyWrapPad => len >= 2 * SEMIBLOCK && len.is_multiple_of(SEMIBLOCK),
         }
@@ -252,10 +260,10 @@ impl CipherLengths {
     fn ciphertext_len(self, len: usize) -> usize {
         match self {
             Self::Rsa { modulus, .. } => modulus,
-            Self::Blocks(_) | Self::Bytes | Self::Counted { .. } | Self::Stealing { .. } => len,
+            Self::Blocks(_) | Self::Bytes | Self::CounterMode { .. } | Self::Stealing { .. } => len,
             Self::Padded(block) => (len / block + 1) * block,
-            Self::Tagged { tag } | Self::Sealed { tag, .. } => len + tag,
-            Self::Prefixed { tag } => GENERATED_IV + len + tag,
+            Self::Gcm { tag } | Self::BufferedAead { tag, .. } => len + tag,
+            Self::GcmWithIv { tag } => GENERATED_IV + len + tag,
             Self::KeyWrap => len + SEMIBLOCK,
             Self::KeyWrapPkcs7 => (len / SEMIBLOCK + 2) * SEMIBLOCK,
             Self::KeyWrapPad => len.next_multiple_of(SEMIBLOCK) + SEMIBLOCK,
@@ -267,12 +275,12 @@ impl CipherLengths {
         match self {
             Self::Rsa { modulus, overhead: 0 } => OutputLen::exactly(modulus),
             Self::Rsa { modulus, overhead } => OutputLen::at_most(modulus.saturating_sub(overhead)),
-            Self::Blocks(_) | Self::Bytes | Self::Counted { .. } | Self::Stealing { .. } => {
+            Self::Blocks(_) | Self::Bytes | Self::CounterMode { .. } | Self::Stealing { .. } => {
                 OutputLen::exactly(len)
             }
             Self::Padded(_) => OutputLen::at_most(len),
-            Self::Tagged { tag } | Self::Sealed { tag, .. } => OutputLen::exactly(len - tag),
-            Self::Prefixed { tag } => OutputLen::exactly(len - GENERATED_IV - tag),
+            Self::Gcm { tag } | Self::BufferedAead { tag, .. } => OutputLen::exactly(len - tag),
+            Self::GcmWithIv { tag } => OutputLen::exactly(len - GENERATED_IV - tag),
             Self::KeyWrap => OutputLen::exactly(len - SEMIBLOCK),
             Self::KeyWrapPkcs7 | Self::KeyWrapPad => OutputLen::at_most(len - SEMIBLOCK),
         }
@@ -301,7 +309,7 @@ impl CipherLengths {
                 whole_blocks(total, block)
             }
             (Self::Stealing { held }, _) => whole_blocks(total.saturating_sub(held as u64), AES_BLOCK),
-            (Self::Bytes | Self::Counted { .. }, _) | (Self::Tagged { .. }, Direction::Encrypt) => total,
+            (Self::Bytes | Self::CounterMode { .. }, _) | (Self::Gcm { .. }, Direction::Encrypt) => total,
             _ => 0,
         }
     }

@@ -11,7 +11,7 @@ use super::{
     ActiveOperation, Nodes, OperationInfo, Progress, check_no_current_message, end_message_if_done, terminate,
 };
 use crate::abi::params::message::{Aead, MessageParams, invalid_params};
-use crate::abi::params::{MAX_AAD, ParsedMechanism};
+use crate::abi::params::{MAX_AAD_LEN, ParsedMechanism};
 use crate::abi::{InBytes, OutBytes, ParamBlock, RawMechanism};
 
 /// An active message-based operation that encrypts or decrypts with one key and an AEAD cipher.
@@ -61,33 +61,35 @@ impl MessageCipher {
     pub(crate) fn single_part(
         &mut self,
         nodes: &dyn Nodes,
-        parameter: ParamBlock,
-        [associated, data]: [InBytes<'_>; 2],
+        raw_params: ParamBlock,
+        associated: InBytes<'_>,
+        data: InBytes<'_>,
         out: &OutBytes,
     ) -> Result<Progress> {
         check_no_current_message(self.current.as_ref())?;
-        let message = MessageParams::read(self.aead, parameter)?;
+        let params = MessageParams::read(self.aead, raw_params)?;
+        // Check now, so that a length query reports an invalid nonce generator too.
         if self.direction == Direction::Encrypt {
-            message.check_generator()?;
+            params.check_generator()?;
         }
 
-        let associated = associated.bytes_at_most(MAX_AAD)?;
+        let associated = associated.bytes_at_most(MAX_AAD_LEN)?;
         let data = data.bytes()?;
-        if !out.negotiate_len(data.len())? {
+        if out.negotiate_len(data.len())?.is_length_query() {
             return Ok(Progress::Continues);
         }
 
-        let nonce = self.next_nonce(nodes, &message)?;
+        let nonce = self.next_nonce(nodes, &params)?;
         match self.direction {
             Direction::Encrypt => {
-                let mut cipher = self.new_cipher(&message, nonce.clone(), associated, data.len() as u64)?;
+                let mut cipher = self.new_cipher(&params, nonce.clone(), associated, data.len() as u64)?;
                 let output = cipher.process_message(nodes, data)?;
-                message.put_nonce(&nonce)?;
-                put_ciphertext_and_tag(&message, &output, out)?;
+                params.put_nonce(&nonce)?;
+                put_ciphertext_and_tag(&params, &output, out)?;
             }
             Direction::Decrypt => {
-                let mut cipher = self.new_cipher(&message, nonce, associated, data.len() as u64)?;
-                let input = append_tag(data, &message)?;
+                let mut cipher = self.new_cipher(&params, nonce, associated, data.len() as u64)?;
+                let input = append_tag(data, &params)?;
                 out.fill(&cipher.process_message(nodes, &input).map_err(to_aead_error)?)?;
             }
         }
@@ -98,20 +100,20 @@ impl MessageCipher {
     pub(crate) fn start_message(
         &mut self,
         nodes: &dyn Nodes,
-        parameter: ParamBlock,
+        raw_params: ParamBlock,
         associated: InBytes<'_>,
     ) -> Result<Progress> {
         check_no_current_message(self.current.as_ref())?;
-        let message = MessageParams::read(self.aead, parameter)?;
-        let associated = associated.bytes_at_most(MAX_AAD)?;
+        let params = MessageParams::read(self.aead, raw_params)?;
+        let associated = associated.bytes_at_most(MAX_AAD_LEN)?;
 
-        let nonce = self.next_nonce(nodes, &message)?;
-        let cipher = self.new_cipher(&message, nonce.clone(), associated, message.declared_len())?;
+        let nonce = self.next_nonce(nodes, &params)?;
+        let cipher = self.new_cipher(&params, nonce.clone(), associated, params.declared_len())?;
         if self.direction == Direction::Encrypt {
-            message.put_nonce(&nonce)?;
+            params.put_nonce(&nonce)?;
         }
 
-        self.current = Some(PartialMessage { cipher, tag_len: message.tag_len() });
+        self.current = Some(PartialMessage { cipher, tag_len: params.tag_len() });
         Ok(Progress::Continues)
     }
 
@@ -119,7 +121,7 @@ impl MessageCipher {
     pub(crate) fn update(
         &mut self,
         nodes: &dyn Nodes,
-        parameter: ParamBlock,
+        raw_params: ParamBlock,
         data: InBytes<'_>,
         out: &OutBytes,
         is_last: bool,
@@ -129,9 +131,9 @@ impl MessageCipher {
         let result = if !is_last {
             current.cipher.update(nodes, data, out)
         } else if self.direction == Direction::Encrypt {
-            current.encrypt_last_part(nodes, self.aead, parameter, data, out)
+            current.encrypt_last_part(nodes, self.aead, raw_params, data, out)
         } else {
-            current.decrypt_last_part(nodes, self.aead, parameter, data, out)
+            current.decrypt_last_part(nodes, self.aead, raw_params, data, out)
         };
         end_message_if_done(&mut self.current, nodes, result)
     }
@@ -143,22 +145,22 @@ impl MessageCipher {
     }
 
     /// Returns the nonce for a new message. Only encryption can generate a nonce.
-    fn next_nonce(&mut self, nodes: &dyn Nodes, message: &MessageParams) -> Result<Blob> {
+    fn next_nonce(&mut self, nodes: &dyn Nodes, params: &MessageParams) -> Result<Blob> {
         match self.direction {
-            Direction::Encrypt => self.nonces.next(nodes, message),
-            Direction::Decrypt => message.nonce(),
+            Direction::Encrypt => self.nonces.next(nodes, params),
+            Direction::Decrypt => params.nonce(),
         }
     }
 
     /// Creates the cipher operation for one message of `len` bytes.
     fn new_cipher(
         &self,
-        message: &MessageParams,
+        params: &MessageParams,
         nonce: Blob,
         associated: &[u8],
         len: u64,
     ) -> Result<CipherOperation> {
-        let params = message.to_params(nonce, associated, len);
+        let params = params.to_regular_params(nonce, associated, len);
         let mechanism = Mechanism { kind: self.checked_key.mechanism.kind, params };
         let checked_key = CheckedKey { key: self.checked_key.key.clone(), mechanism };
         CipherOperation::with_checked_key(self.direction, checked_key, self.algorithm)
@@ -170,19 +172,19 @@ impl PartialMessage {
         &mut self,
         nodes: &dyn Nodes,
         aead: Aead,
-        parameter: ParamBlock,
+        raw_params: ParamBlock,
         data: InBytes<'_>,
         out: &OutBytes,
     ) -> Result<Progress> {
-        let message = self.read_params(aead, parameter)?;
+        let params = self.read_params(aead, raw_params)?;
         let data = data.bytes()?;
         let len_without_tag = self.cipher.remaining_output_len(data.len())?.saturating_sub(self.tag_len);
-        if !out.negotiate_len(len_without_tag)? {
+        if out.negotiate_len(len_without_tag)?.is_length_query() {
             return Ok(Progress::Continues);
         }
 
         let output = self.finish(nodes, data)?;
-        put_ciphertext_and_tag(&message, &output, out)?;
+        put_ciphertext_and_tag(&params, &output, out)?;
         Ok(Progress::Finished)
     }
 
@@ -190,33 +192,34 @@ impl PartialMessage {
         &mut self,
         nodes: &dyn Nodes,
         aead: Aead,
-        parameter: ParamBlock,
+        raw_params: ParamBlock,
         data: InBytes<'_>,
         out: &OutBytes,
     ) -> Result<Progress> {
-        let message = self.read_params(aead, parameter)?;
+        let params = self.read_params(aead, raw_params)?;
         let data = data.bytes()?;
-        if !out.negotiate_len(self.cipher.remaining_output_len(data.len() + self.tag_len)?)? {
+        if out.negotiate_len(self.cipher.remaining_output_len(data.len() + self.tag_len)?)?.is_length_query()
+        {
             return Ok(Progress::Continues);
         }
 
-        let input = append_tag(data, &message)?;
+        let input = append_tag(data, &params)?;
         out.fill(&self.finish(nodes, &input).map_err(to_aead_error)?)?;
         Ok(Progress::Finished)
     }
 
-    /// Reads the parameters of the last part, whose tag must have the same length as at the start of the
-    /// message.
-    fn read_params(&self, aead: Aead, parameter: ParamBlock) -> Result<MessageParams> {
-        let message = MessageParams::read(aead, parameter)?;
-        if message.tag_len() != self.tag_len {
+    /// Reads the parameters of the last part. Their tag length must be the one from the start of the message.
+    fn read_params(&self, aead: Aead, raw_params: ParamBlock) -> Result<MessageParams> {
+        let params = MessageParams::read(aead, raw_params)?;
+        if params.tag_len() != self.tag_len {
             return Err(invalid_params("needs the same tag length for all parts of a message"));
         }
-        Ok(message)
+        Ok(params)
     }
 
     /// Processes the last part, and returns the rest of the output.
     fn finish(&mut self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
+        // If the last part is the only one, it may fit in a single request, without a stream.
         if self.cipher.has_no_data() {
             return self.cipher.process_message(nodes, data);
         }
@@ -253,20 +256,20 @@ impl ActiveOperation for PartialMessage {
     }
 }
 
-/// Splits a node's output into the ciphertext, which goes to `out`, and the tag, which goes to the
-/// parameters.
-pub(super) fn put_ciphertext_and_tag(message: &MessageParams, output: &[u8], out: &OutBytes) -> Result<()> {
-    let ciphertext_len = output.len().checked_sub(message.tag_len()).ok_or(ReturnCode::DEVICE_ERROR)?;
+/// Splits a node's output into the ciphertext and the tag. Writes the ciphertext to `out`, and the tag to the
+/// buffer in the message's parameters.
+pub(super) fn put_ciphertext_and_tag(params: &MessageParams, output: &[u8], out: &OutBytes) -> Result<()> {
+    let ciphertext_len = output.len().checked_sub(params.tag_len()).ok_or(ReturnCode::DEVICE_ERROR)?;
     let (ciphertext, tag) = output.split_at(ciphertext_len);
 
-    message.put_tag(tag)?;
+    params.put_tag(tag)?;
     out.fill(ciphertext)
 }
 
 /// Returns a ciphertext followed by the tag from the parameters, which is the form that a node decrypts.
-pub(super) fn append_tag(ciphertext: &[u8], message: &MessageParams) -> Result<Blob> {
+pub(super) fn append_tag(ciphertext: &[u8], params: &MessageParams) -> Result<Blob> {
     let mut input = Blob::from(ciphertext);
-    input.extend(&message.tag()?);
+    input.extend(&params.tag()?);
     Ok(input)
 }
 

@@ -13,7 +13,7 @@ use crate::abi::{InBytes, OutBytes, ParamBlock};
 /// An active message-based operation that creates or verifies signatures with one key and mechanism.
 #[derive(Clone)]
 pub(crate) struct MessageSigner {
-    /// An operation without data, which is cloned for each message.
+    /// An operation that has received no data. It's cloned for each message.
     prototype: SignatureOperation,
     /// The multi-part message that is in progress.
     current: Option<SignatureOperation>,
@@ -76,7 +76,8 @@ impl MessageSigner {
             }
 
             current.check_login(nodes)?;
-            if !out.negotiate_len(current.signature_len())? {
+            // Negotiate before adding the data, because a retry passes the same part again.
+            if out.negotiate_len(current.signature_len())?.is_length_query() {
                 return Ok(Progress::Continues);
             }
 
@@ -108,7 +109,7 @@ impl MessageSigner {
         Ok(Progress::Finished)
     }
 
-    /// Returns the operation for a new message, unless a multi-part message is in progress.
+    /// Returns a fresh operation for a new message. Fails while a multi-part message is in progress.
     fn new_message(&self, parameter: ParamBlock) -> Result<SignatureOperation> {
         check_no_parameter(parameter)?;
         check_no_current_message(self.current.as_ref())?;

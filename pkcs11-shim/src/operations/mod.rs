@@ -1,8 +1,8 @@
 //! The cryptographic operations of a session, and the PKCS#11 functions that generate, wrap and derive keys.
 //!
-//! An `Init` function checks the key against the module's cache, without a request. The module computes
-//! hashes itself, and sends a single request to a node once it has all data. Long data is streamed to one
-//! node.
+//! The keys are on the cluster's nodes. An `Init` function checks its key against the module's cache, without
+//! a request. The module computes hashes itself, and sends a single request to a node once it has all data.
+//! Long data is instead sent to one node in several requests, which form a *stream*.
 //!
 //! This file defines what all operations share: [`Operations`], which holds a session's active operations,
 //! and the rules for when an operation ends. Each kind of operation has its own file.
@@ -92,8 +92,8 @@ macro_rules! operations {
                 self
             }
 
-            /// Returns the first key of an active operation that needs a `CKU_CONTEXT_SPECIFIC` login for
-            /// each use.
+            /// Returns a key that an active operation uses, and that needs a `CKU_CONTEXT_SPECIFIC` login for
+            /// each use. If there are several, returns the first in the order of the table.
             pub(crate) fn key_needing_login(&self) -> Option<Handle> {
                 let keys = [$(self.$kind.as_ref().and_then(ActiveOperation::key_needing_login),)*];
                 keys.into_iter().flatten().next()
@@ -107,8 +107,8 @@ macro_rules! operations {
                 }
             }
 
-            /// Applies an error of `function` to the operation that `init` has started. See
-            /// [`fail_operation`].
+            /// Handles an error of `function` for the operation that `init` has started, which normally
+            /// terminates the operation. See [`fail_operation`].
             pub(crate) fn fail(&mut self, nodes: &dyn Nodes, init: Function, function: Function) {
                 match init {
                     $(Function::$init => fail_operation(&mut self.$kind, nodes, function),)*
@@ -160,8 +160,8 @@ impl Operations {
 /// What an operation needs from the cluster. [`Session`] implements this trait, and tests have a substitute.
 pub(crate) trait Nodes {
     /// Returns whether an operation stays active after an error with this code, although the standard says
-    /// that the error terminates the operation.
-    fn keeps_operation(&self, _code: ReturnCode, _has_key: bool) -> bool {
+    /// that the error terminates the operation. `has_key` is false for a digest.
+    fn keeps_operation_after_error(&self, _code: ReturnCode, _has_key: bool) -> bool {
         false
     }
 
@@ -175,13 +175,13 @@ pub(crate) trait Nodes {
     /// # Errors
     ///
     /// `CKR_KEY_HANDLE_INVALID` if the key doesn't exist, or if the user can't see it.
-    fn key(&self, handle: Handle) -> Result<Arc<ObjectInfo>>;
+    fn key_info(&self, handle: Handle) -> Result<Arc<ObjectInfo>>;
 
     /// Requests a key's information from a node, bypassing the cache.
-    fn fetch_key(&self, handle: Handle) -> Result<Arc<ObjectInfo>>;
+    fn fetch_key_info(&self, handle: Handle) -> Result<Arc<ObjectInfo>>;
 
     /// Returns whether the cluster's profile is known to exclude a mechanism for `purpose`, a flag such as
-    /// `CKF_SIGN`. An `Init` function needs this check, because a node sees the mechanism only with the data.
+    /// `CKF_SIGN`. An `Init` function must check this itself, because it sends no request.
     fn rejects_mechanism(&self, _mechanism: MechanismType, _purpose: u64) -> bool {
         false
     }
@@ -202,8 +202,8 @@ pub(crate) trait Nodes {
         request: &Request,
     ) -> Result<Response>;
 
-    /// Sends a request to a node. `long_data` is the request's data if that was too long to copy into the
-    /// request ([`stream::split_data`]). The client may write the response's data directly to `destination`.
+    /// Sends a request to a node. Data that is too long to copy into the request is passed as `long_data`
+    /// ([`stream::split_data`]). The client may write the response's data directly to `destination`.
     fn send(
         &self,
         route: Route,
@@ -212,7 +212,7 @@ pub(crate) trait Nodes {
         destination: Option<&Destination<'_>>,
     ) -> Result<NodeResponse>;
 
-    /// Sends a request, for callers that don't need to know which node has responded.
+    /// Like [`Self::send`], but without long data or a destination. Returns only the response, not the node.
     fn call(&self, route: Route, request: &Request) -> Result<Response> {
         self.send(route, request, &[], None).map(|reply| reply.response)
     }
@@ -226,8 +226,8 @@ pub(crate) enum Progress {
 
 /// The behavior that all kinds of active operations have.
 pub(crate) trait ActiveOperation {
-    /// Returns whether a forked child can continue its copy of the operation. An operation that is streaming
-    /// to a node stays with the parent.
+    /// Returns whether a forked child can continue its copy of the operation. It can't if the operation has a
+    /// stream on a node, because that stream belongs to the parent.
     fn survives_fork(&self) -> bool {
         true
     }
@@ -244,7 +244,7 @@ pub(crate) trait ActiveOperation {
     fn info(&self) -> OperationInfo;
 }
 
-/// A summary of an active operation, for devices and fault plans.
+/// A summary of an active operation, for imitating devices and for injecting faults.
 #[derive(Clone, Copy)]
 pub(crate) struct OperationInfo {
     pub(crate) mechanism: MechanismType,
@@ -253,13 +253,13 @@ pub(crate) struct OperationInfo {
     pub(crate) signs_unhashed: bool,
 }
 
-/// Terminates the operation that a call would have continued, after a device or a fault plan has failed the
-/// call without running its body.
+/// Terminates the operation that a call would have continued. Call this if an imitated device or a fault plan
+/// has failed the call, because the function's body then doesn't run.
 pub(crate) fn end_after_failure(session: &Session, call: &Call<'_>) {
     let function = call.function();
     let init = match function.continues() {
         [init, ..] => *init,
-        // An `Init` function with a NULL mechanism cancels its own operation.
+        // An `Init` function with a NULL mechanism would have canceled its own operation, so end that one.
         [] if call.mechanism().is_none() => function,
         [] => return,
     };
@@ -305,7 +305,7 @@ fn init_operation<T: ActiveOperation>(
 
 /// Runs one call of an active operation, and terminates the operation if the call finishes it or fails.
 /// `CKR_BUFFER_TOO_SMALL` leaves the operation active (PKCS#11 3.2, section 5.2).
-fn step<T: ActiveOperation>(
+fn step_operation<T: ActiveOperation>(
     active: &mut Option<T>,
     nodes: &dyn Nodes,
     call: impl FnOnce(&mut T) -> Result<Progress>,
@@ -314,7 +314,9 @@ fn step<T: ActiveOperation>(
     match call(operation) {
         Ok(Progress::Continues) => Ok(()),
         Err(error) if error.code == ReturnCode::BUFFER_TOO_SMALL => Err(error),
-        Err(error) if nodes.keeps_operation(error.code, operation.info().key.is_some()) => Err(error),
+        Err(error) if nodes.keeps_operation_after_error(error.code, operation.info().key.is_some()) => {
+            Err(error)
+        }
         result => {
             terminate(active, nodes);
             result.map(drop)
@@ -322,8 +324,8 @@ fn step<T: ActiveOperation>(
     }
 }
 
-/// Drops the current multi-part message if `result` finishes it, or is any error but `CKR_BUFFER_TOO_SMALL`.
-/// Returns `result`.
+/// Drops the current multi-part message if `result` finishes it, or is an error other than
+/// `CKR_BUFFER_TOO_SMALL`. Passes `result` through.
 fn end_message_if_done<T: ActiveOperation>(
     current: &mut Option<T>,
     nodes: &dyn Nodes,
@@ -348,8 +350,8 @@ fn terminate<T: ActiveOperation>(active: &mut Option<T>, nodes: &dyn Nodes) {
     *active = None;
 }
 
-/// Rejects a new message, and the end of a message-based operation, while a multi-part message is in
-/// progress.
+/// Fails while a multi-part message is in progress. The application must finish that message before it starts
+/// another one or ends the operation.
 fn check_no_current_message<T>(current: Option<&T>) -> Result<()> {
     if current.is_some() {
         let message = "another message is incomplete; send its last part first";
@@ -359,19 +361,19 @@ fn check_no_current_message<T>(current: Option<&T>) -> Result<()> {
 }
 
 impl Nodes for Session {
-    fn keeps_operation(&self, code: ReturnCode, has_key: bool) -> bool {
-        self.device().keeps_operation(code, has_key)
+    fn keeps_operation_after_error(&self, code: ReturnCode, has_key: bool) -> bool {
+        self.device().keeps_operation_after_error(code, has_key)
     }
 
     fn resolve_handle(&self, handle: CK_OBJECT_HANDLE) -> Handle {
         self.slot().resolve_handle(handle)
     }
 
-    fn key(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
+    fn key_info(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
         self.slot().key_info(handle)
     }
 
-    fn fetch_key(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
+    fn fetch_key_info(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
         self.slot().fetch_key_info(handle)
     }
 
@@ -381,6 +383,7 @@ impl Nodes for Session {
             return false;
         }
 
+        // If the list can't be fetched, nothing is known to be excluded. The node checks the mechanism later.
         let Ok(node_mechanisms) = self.slot().mechanisms() else { return false };
         self.device().rejects_mechanism(&node_mechanisms, mechanism, purpose)
     }

@@ -28,9 +28,11 @@ impl NonceGenerator {
     pub(super) fn next(&mut self, nodes: &dyn Nodes, params: &MessageParams) -> Result<Blob> {
         params.check_generator()?;
         let supplied = params.nonce()?;
+        // The free bits follow the application's fixed prefix, and are the ones to generate.
         let free_bits = supplied.len() as u64 * 8 - params.fixed_bits;
 
         let generated = match params.generator {
+            // `check_generator` has already rejected `Unknown`.
             Generator::Application | Generator::Unknown => return Ok(supplied),
             Generator::Random if free_bits < MIN_RANDOM_BITS => {
                 return Err(invalid_params("needs at least 64 random bits in a nonce"));
@@ -51,7 +53,7 @@ impl NonceGenerator {
     /// Returns the counter as a big-endian number of `len` bytes, and increments it. Fails once the counter
     /// no longer fits in `free_bits`.
     fn next_counter(&mut self, len: usize, free_bits: u64) -> Result<Blob> {
-        let exceeds_free_bits = free_bits < 64 && self.counter >> free_bits != 0;
+        let exceeds_free_bits = free_bits < u64::from(u64::BITS) && self.counter >> free_bits != 0;
         if exceeds_free_bits || self.counter == u64::MAX {
             return Err(invalid_params("has no unused nonce with these fixed bits"));
         }

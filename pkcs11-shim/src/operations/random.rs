@@ -1,4 +1,5 @@
-//! Random numbers. They come from a node, and short requests are served from a prefetched [`RandomBlock`].
+//! Random numbers, which come from a node of the cluster. Short outputs are served from a prefetched
+//! [`RandomBlock`], which saves requests.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -16,8 +17,9 @@ use crate::sync::lock;
 const BLOCK_LEN: usize = 4 * 1024;
 /// The longest output that is served from a prefetched block, in bytes.
 const MAX_SHORT_LEN: usize = BLOCK_LEN / 8;
-/// How long a prefetched block stays usable. The time is short, because a call after a node's failure, or
-/// after `strongroom fault` has returned, must notice the failure.
+/// How long a prefetched block stays usable. A call that is served from the block can't notice that a node
+/// has failed. The lifetime is short, so that a call after a failure, or after `strongroom fault` has
+/// returned, contacts a node.
 const BLOCK_LIFETIME: Duration = Duration::from_millis(1);
 
 /// Implements `C_SeedRandom`, which accepts the seed and ignores it.
@@ -34,31 +36,33 @@ pub(crate) fn generate_random(session: &Session, buffer: OutBuffer) -> Result<()
 }
 
 fn fill_random(nodes: &dyn Nodes, block: &Mutex<RandomBlock>, buffer: &OutBuffer) -> Result<()> {
-    let len = buffer.len()?;
+    let len = buffer.checked_len()?;
     if (1..=MAX_SHORT_LEN).contains(&len) {
         return fill_from_block(nodes, block, buffer, len);
     }
 
     for offset in (0..len).step_by(limits::MAX_RANDOM) {
         let part_len = (len - offset).min(limits::MAX_RANDOM);
-        buffer.put(offset, &random_bytes(nodes, part_len)?)?;
+        buffer.put_at(offset, &random_bytes(nodes, part_len)?)?;
     }
     Ok(())
 }
 
-/// Fills a short buffer of `len` bytes from the session's block, and replaces the block if it can't serve
-/// them.
+/// Fills a short buffer of `len` bytes from the session's block. If the block has expired or has too few
+/// bytes left, fetches a new block first.
 fn fill_from_block(
     nodes: &dyn Nodes,
     block: &Mutex<RandomBlock>,
     buffer: &OutBuffer,
     len: usize,
 ) -> Result<()> {
-    let Some(fetch_len) = lock(block).try_fill(buffer, len, Instant::now())? else { return Ok(()) };
+    let Fill::NeedsFetch { fetch_len } = lock(block).try_fill(buffer, len, Instant::now())? else {
+        return Ok(());
+    };
 
     // The block isn't locked during the request, so other threads don't wait for the response.
     let mut new_block =
-        RandomBlock { bytes: random_bytes(nodes, fetch_len)?, received: Some(Instant::now()) };
+        RandomBlock { bytes: random_bytes(nodes, fetch_len)?, received_at: Some(Instant::now()) };
     new_block.move_to(buffer, len)?;
     *lock(block) = new_block;
     Ok(())
@@ -79,33 +83,44 @@ pub(super) fn random_bytes(nodes: &dyn Nodes, len: usize) -> Result<Blob> {
 pub(crate) struct RandomBlock {
     bytes: Blob,
     /// When a node last sent random bytes for this session.
-    received: Option<Instant>,
+    received_at: Option<Instant>,
+}
+
+/// The outcome of [`RandomBlock::try_fill`].
+#[derive(Debug, PartialEq, Eq)]
+enum Fill {
+    Done,
+    /// The block can't fill the buffer. The caller must fetch a new block of `fetch_len` bytes.
+    NeedsFetch {
+        fetch_len: usize,
+    },
 }
 
 impl RandomBlock {
-    /// Fills the application's buffer of `len` bytes and returns `None`, or returns how many bytes to fetch.
+    /// Fills the application's buffer of `len` bytes from the block, if possible.
     ///
-    /// A whole block is fetched only if the previous fetch was recent, which suggests that more calls will
-    /// follow.
-    fn try_fill(&mut self, buffer: &OutBuffer, len: usize, now: Instant) -> Result<Option<usize>> {
-        let is_expired =
-            self.received.is_none_or(|received| now.saturating_duration_since(received) >= BLOCK_LIFETIME);
+    /// A whole block is worth fetching only if the previous fetch was recent, which suggests that more calls
+    /// will follow. Otherwise, the caller should fetch just `len` bytes.
+    fn try_fill(&mut self, buffer: &OutBuffer, len: usize, now: Instant) -> Result<Fill> {
+        let is_expired = self
+            .received_at
+            .is_none_or(|received_at| now.saturating_duration_since(received_at) >= BLOCK_LIFETIME);
         if is_expired {
             self.bytes.truncate(0);
-            return Ok(Some(len));
+            return Ok(Fill::NeedsFetch { fetch_len: len });
         }
         if self.bytes.len() < len {
-            return Ok(Some(BLOCK_LEN));
+            return Ok(Fill::NeedsFetch { fetch_len: BLOCK_LEN });
         }
 
         self.move_to(buffer, len)?;
-        Ok(None)
+        Ok(Fill::Done)
     }
 
     /// Copies the block's last `len` bytes to the application's buffer, and wipes them from the block.
     fn move_to(&mut self, buffer: &OutBuffer, len: usize) -> Result<()> {
         let remaining = self.bytes.len() - len;
-        buffer.put(0, &self.bytes[remaining..])?;
+        buffer.put_at(0, &self.bytes[remaining..])?;
         self.bytes.truncate(remaining);
         Ok(())
     }
@@ -131,7 +146,7 @@ mod tests {
 
     fn block(begun: Instant) -> RandomBlock {
         let bytes: Vec<u8> = (0..BLOCK_LEN).map(|at| (at / 32) as u8 + 1).collect();
-        RandomBlock { bytes: Blob::from(bytes), received: Some(begun) }
+        RandomBlock { bytes: Blob::from(bytes), received_at: Some(begun) }
     }
 
     #[test]
@@ -141,11 +156,14 @@ mod tests {
         let mut seen = HashSet::new();
         for call in 1..=BLOCK_LEN / 32 {
             let mut buffer = [0; 32];
-            assert_eq!(block.try_fill(&room(&mut buffer), 32, begun).unwrap(), None);
+            assert_eq!(block.try_fill(&room(&mut buffer), 32, begun).unwrap(), Fill::Done);
             assert!(buffer[0] != 0 && seen.insert(buffer), "call {call}");
             assert_eq!(block.bytes.len(), BLOCK_LEN - 32 * call);
         }
-        assert_eq!(block.try_fill(&room(&mut [0; 32]), 32, begun).unwrap(), Some(BLOCK_LEN));
+        assert_eq!(
+            block.try_fill(&room(&mut [0; 32]), 32, begun).unwrap(),
+            Fill::NeedsFetch { fetch_len: BLOCK_LEN }
+        );
     }
 
     #[test]
@@ -154,8 +172,11 @@ mod tests {
         let mut block = block(begun);
         let mut buffer = [0; 32];
         let just_before = begun + BLOCK_LIFETIME - Duration::from_nanos(1);
-        assert_eq!(block.try_fill(&room(&mut buffer), 32, just_before).unwrap(), None);
-        assert_eq!(block.try_fill(&room(&mut buffer), 32, begun + BLOCK_LIFETIME).unwrap(), Some(32));
+        assert_eq!(block.try_fill(&room(&mut buffer), 32, just_before).unwrap(), Fill::Done);
+        assert_eq!(
+            block.try_fill(&room(&mut buffer), 32, begun + BLOCK_LIFETIME).unwrap(),
+            Fill::NeedsFetch { fetch_len: 32 }
+        );
         assert!(block.bytes.is_empty());
     }
 
@@ -167,12 +188,12 @@ mod tests {
     }
 
     impl Nodes for Fallible {
-        fn key(&self, _: Handle) -> Result<Arc<ObjectInfo>> {
+        fn key_info(&self, _: Handle) -> Result<Arc<ObjectInfo>> {
             unreachable!("random numbers need no key")
         }
 
-        fn fetch_key(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
-            self.key(handle)
+        fn fetch_key_info(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
+            self.key_info(handle)
         }
 
         fn is_authenticated_for(&self, _: Handle) -> bool {

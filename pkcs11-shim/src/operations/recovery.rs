@@ -17,9 +17,16 @@ pub(crate) struct RecoveryOperation {
     algorithm: Algorithm,
     /// The signature's length in bytes.
     signature_len: usize,
-    /// The last verified signature and its data, kept so that a retry after `CKR_BUFFER_TOO_SMALL` needs no
+    /// The result of the last verification, kept so that a retry after `CKR_BUFFER_TOO_SMALL` needs no
     /// request.
-    recovered: Option<(Blob, Blob)>,
+    recovered: Option<Recovered>,
+}
+
+/// A verified signature, and the data that was recovered from it.
+#[derive(Clone)]
+struct Recovered {
+    signature: Blob,
+    data: Blob,
 }
 
 impl RecoveryOperation {
@@ -48,7 +55,7 @@ impl RecoveryOperation {
         let data = data.bytes()?;
         let CheckedKey { key, mechanism } = &self.checked_key;
         size_checks::check_unhashed_data(self.algorithm, &mechanism.params, key, data.len())?;
-        if !out.negotiate_len(self.signature_len)? {
+        if out.negotiate_len(self.signature_len)?.is_length_query() {
             return Ok(Progress::Continues);
         }
 
@@ -70,24 +77,25 @@ impl RecoveryOperation {
             return Err(wrong_signature_len(self.signature_len, signature.len()));
         }
         if out.is_length_query()? {
-            // The recovered data is never longer than the signature.
+            // The recovered data is never longer than the signature, so report that length without a request.
             out.negotiate_len(self.signature_len)?;
             return Ok(Progress::Continues);
         }
 
         let data = match self.recovered.take() {
-            Some((previous_signature, data)) if previous_signature.as_slice() == signature => data,
+            Some(previous) if previous.signature.as_slice() == signature => previous.data,
             _ => self.recover(nodes, signature)?,
         };
 
         let result = out.fill(&data);
-        self.recovered = Some((Blob::from(signature), data));
+        self.recovered = Some(Recovered { signature: Blob::from(signature), data });
         result.map(|()| Progress::Finished)
     }
 
-    /// Has a node verify the signature, and returns the data in it.
+    /// Sends the signature to a node for verification, and returns the recovered data.
     fn recover(&self, nodes: &dyn Nodes, signature: &[u8]) -> Result<Blob> {
-        // The key and the parameters are cloned, because the application may retry with another signature.
+        // Building the operation consumes the mechanism's parameters. Use a clone, because the application
+        // may retry with another signature.
         let operation = self.checked_key.clone().take_operation(Blob::from(signature));
         response_bytes(nodes.call(Route::Of(operation.key), &Request::VerifyRecover(operation))?)
     }

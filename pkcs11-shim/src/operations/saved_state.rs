@@ -2,8 +2,11 @@
 //!
 //! Only a digest can be saved. A digest has no key, so its state reveals nothing that the application doesn't
 //! already know.
+//!
+//! A saved state consists of [`MAGIC`], the mechanism as a little-endian `u64`, one byte that is 1 if the
+//! digest is multi-part, the hasher's state, and a checksum of all these.
 
-use cryptoki_sys::CK_OBJECT_HANDLE;
+use cryptoki_sys::{CK_INVALID_HANDLE, CK_OBJECT_HANDLE};
 use strongroom_model::{Blob, Error, Hash, MechanismType, Result, ReturnCode};
 
 use super::digest::DigestOperation;
@@ -45,7 +48,7 @@ pub(crate) fn set_state(
     let digest = state.bytes_at_most(MAX_STATE_LEN).ok().and_then(restore).ok_or_else(|| {
         Error::new(ReturnCode::SAVED_STATE_INVALID, "the data isn't from C_GetOperationState")
     })?;
-    if encryption_key != 0 || authentication_key != 0 {
+    if encryption_key != CK_INVALID_HANDLE || authentication_key != CK_INVALID_HANDLE {
         return Err(Error::new(ReturnCode::KEY_NOT_NEEDED, "restoring a digest needs no keys"));
     }
 
@@ -56,7 +59,6 @@ pub(crate) fn set_state(
     Ok(())
 }
 
-/// Serializes a digest as [`MAGIC`], the mechanism, the `has_parts` flag, the hasher's state, and a checksum.
 fn save(digest: &DigestOperation) -> Blob {
     let mut state = Blob::from(MAGIC);
     state.extend(&digest.kind.0.to_le_bytes());
@@ -83,8 +85,8 @@ fn restore(state: &[u8]) -> Option<DigestOperation> {
     Some(DigestOperation { kind, hasher, has_parts: *has_parts != 0 })
 }
 
-/// Computes a checksum that detects only accidental changes. That suffices, because an attacker who forges a
-/// state merely obtains the digest of other data, which anyone can compute.
+/// Computes a checksum that detects only accidental changes. That suffices, because forging a state merely
+/// yields the digest of other data, which anyone can compute.
 fn checksum(state: &[u8]) -> Blob {
     let mut hasher = Hasher::new(Hash::Sha256);
     hasher.update(state);

@@ -1,5 +1,5 @@
-//! Creates and verifies signatures and MACs. If the mechanism hashes the data, the module computes the hash,
-//! and sends only the digest to a node.
+//! Creates and verifies signatures and MACs. The keys are on the cluster's nodes. If the mechanism hashes the
+//! data, the module computes the hash, and sends only the digest to a node.
 
 use strongroom_model::{
     Algorithm, Blob, Error, Handle, Hash, KeyType, MechanismSpec, Params, Result, ReturnCode,
@@ -8,7 +8,7 @@ use strongroom_wire::{Request, StreamKind};
 
 use super::checked_key::CheckedKey;
 use super::hasher::Hasher;
-use super::stream::{MAX_BUFFERED, MAX_CHUNK, Stream, response_bytes};
+use super::stream::{MAX_BUFFERED_LEN, MAX_CHUNK_LEN, Stream, response_bytes};
 use super::{ActiveOperation, Nodes, OperationInfo, Progress, Route, lengths, size_checks};
 use crate::abi::params::ParsedMechanism;
 use crate::abi::{InBytes, OutBytes};
@@ -16,6 +16,7 @@ use crate::abi::{InBytes, OutBytes};
 /// An active operation that creates or verifies one signature or MAC.
 #[derive(Clone)]
 pub(crate) struct SignatureOperation {
+    /// Whether the operation signs or verifies.
     kind: StreamKind,
     checked_key: CheckedKey,
     node_input: NodeInput,
@@ -55,6 +56,7 @@ impl NodeInput {
     /// Chooses the input for a mechanism that computes a signature rather than a MAC.
     fn for_signature(spec: &MechanismSpec) -> Self {
         match (spec.algorithm, spec.hash) {
+            // EdDSA hashes the message as part of signing, so the node needs the whole message.
             (Algorithm::Eddsa, _) => Self::Message,
             (_, Some(hash)) => Self::Digest(hash),
             (
@@ -90,7 +92,9 @@ impl SignatureOperation {
 
         let (signature_len, node_input) = match spec.mac_len(params) {
             Some(mac_len) => (mac_len, NodeInput::Message),
-            None => (lengths::signature(spec.algorithm, &checked_key.key)?, NodeInput::for_signature(spec)),
+            None => {
+                (lengths::signature_len(spec.algorithm, &checked_key.key)?, NodeInput::for_signature(spec))
+            }
         };
         let prehashes = spec.hash.is_some() || matches!(params, Params::Eddsa { prehash: true, .. });
 
@@ -110,12 +114,12 @@ impl SignatureOperation {
             let CheckedKey { key, mechanism } = &self.checked_key;
             size_checks::check_unhashed_data(self.algorithm, &mechanism.params, key, data.len())?;
         }
-        if !out.negotiate_len(self.signature_len)? {
+        if out.negotiate_len(self.signature_len)?.is_length_query() {
             return Ok(Progress::Continues);
         }
 
-        self.feed(nodes, data, MAX_CHUNK)?;
-        out.fill(&self.finish(nodes, Blob::new())?)?;
+        self.feed(nodes, data, MAX_CHUNK_LEN)?;
+        out.fill(&self.finish_signing(nodes)?)?;
         Ok(Progress::Finished)
     }
 
@@ -131,18 +135,18 @@ impl SignatureOperation {
         }
 
         self.check_login(nodes)?;
-        self.feed(nodes, data.bytes()?, MAX_BUFFERED)?;
+        self.feed(nodes, data.bytes()?, MAX_BUFFERED_LEN)?;
         Ok(Progress::Continues)
     }
 
     /// Implements `C_SignFinal`.
     pub(crate) fn sign_final(&mut self, nodes: &dyn Nodes, out: &OutBytes) -> Result<Progress> {
         self.check_login(nodes)?;
-        if !out.negotiate_len(self.signature_len)? {
+        if out.negotiate_len(self.signature_len)?.is_length_query() {
             return Ok(Progress::Continues);
         }
 
-        out.fill(&self.finish(nodes, Blob::new())?)?;
+        out.fill(&self.finish_signing(nodes)?)?;
         Ok(Progress::Finished)
     }
 
@@ -156,7 +160,7 @@ impl SignatureOperation {
         self.check_no_parts()?;
         let signature = self.read_signature(signature)?;
 
-        self.feed(nodes, data.bytes()?, MAX_CHUNK)?;
+        self.feed(nodes, data.bytes()?, MAX_CHUNK_LEN)?;
         self.finish(nodes, signature)?;
         Ok(Progress::Finished)
     }
@@ -198,19 +202,19 @@ impl SignatureOperation {
 
     fn is_valid_signature_len(&self, len: usize) -> bool {
         if self.signature_len == lengths::VARIABLE_LEN {
-            return len <= lengths::MAX_SIGNATURE;
+            return len <= lengths::MAX_SIGNATURE_LEN;
         }
 
-        // An ECDSA signature may omit the leading zeros that both of its halves have (PKCS#11 3.2, section
-        // 6.3.1). Java and other clients make use of that.
+        // If both halves of an ECDSA signature start with zeros, the application may shorten them equally
+        // (PKCS#11 3.2, section 6.3.1). Java and other clients do that.
         let is_ecdsa = self.checked_key.key.key_type == Some(KeyType::Ec);
         let is_shortened_ecdsa = is_ecdsa && (1..self.signature_len).contains(&len) && len.is_multiple_of(2);
         len == self.signature_len || is_shortened_ecdsa
     }
 
-    /// Adds a part to the message. Once more than `max_buffered` bytes have accumulated, they're streamed to
-    /// a node.
-    fn feed(&mut self, nodes: &dyn Nodes, data: &[u8], max_buffered: usize) -> Result<()> {
+    /// Adds a part to the message. Data that the module doesn't hash is buffered up to `max_buffered_len`
+    /// bytes, and is streamed to a node beyond that.
+    fn feed(&mut self, nodes: &dyn Nodes, data: &[u8], max_buffered_len: usize) -> Result<()> {
         if matches!(self.state, State::Initial) {
             self.state = match self.node_input {
                 NodeInput::Digest(hash) => State::Hashing(Hasher::new(hash)),
@@ -220,10 +224,10 @@ impl SignatureOperation {
 
         match &mut self.state {
             State::Hashing(hasher) => hasher.update(data),
-            State::Buffering(buffered) if buffered.is_empty() && data.len() <= max_buffered => {
+            State::Buffering(buffered) if buffered.is_empty() && data.len() <= max_buffered_len => {
                 *buffered = Blob::from(data);
             }
-            State::Buffering(buffered) if buffered.len() + data.len() <= max_buffered => {
+            State::Buffering(buffered) if buffered.len() + data.len() <= max_buffered_len => {
                 buffered.extend(data)
             }
             State::Buffering(_) if matches!(self.node_input, NodeInput::ShortData) => {
@@ -234,11 +238,12 @@ impl SignatureOperation {
             }
             State::Buffering(buffered) => {
                 let operation = self.checked_key.take_operation(std::mem::take(buffered));
+                // A signature's stream has no output before its end.
                 let (stream, _) = Stream::open(nodes, self.kind, operation, data)?;
                 self.state = State::Streaming(stream);
             }
             &mut State::Streaming(stream) => {
-                // If the request fails, the state stays `Finished`, because the node has then ended the
+                // If the request fails, the state remains `Finished`, because the node has then ended the
                 // stream.
                 self.state = State::Finished;
                 stream.update(nodes, data)?;
@@ -249,18 +254,23 @@ impl SignatureOperation {
         Ok(())
     }
 
+    /// Ends the message, and returns its signature.
+    fn finish_signing(&mut self, nodes: &dyn Nodes) -> Result<Blob> {
+        self.finish(nodes, Blob::new())
+    }
+
     /// Ends the message. When signing, `signature` is empty and the new signature is returned. When
     /// verifying, the node checks `signature` and the result is empty.
     fn finish(&mut self, nodes: &dyn Nodes, signature: Blob) -> Result<Blob> {
-        // An empty message may have had no part at all.
+        // If the application has passed no data at all, feed an empty part to leave the initial state.
         if matches!(self.state, State::Initial) {
-            self.feed(nodes, &[], MAX_BUFFERED)?;
+            self.feed(nodes, &[], MAX_BUFFERED_LEN)?;
         }
 
         let (data, digested) = match std::mem::replace(&mut self.state, State::Finished) {
             State::Hashing(hasher) => (hasher.finish(), true),
             State::Buffering(message) => (message, false),
-            State::Streaming(stream) => return stream.finish(nodes, signature),
+            State::Streaming(stream) => return stream.finish_with_signature(nodes, signature),
             State::Initial | State::Finished => return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into()),
         };
 

@@ -8,12 +8,13 @@ use strongroom_wire::{MIN_LONG_DATA_LEN, Operation, Request, Response, StreamKin
 use super::{Nodes, Route};
 
 /// The maximum amount of data in one request, in bytes.
-pub(super) const MAX_CHUNK: usize = 4 * 1024 * 1024;
+pub(super) const MAX_CHUNK_LEN: usize = 4 * 1024 * 1024;
 /// The maximum amount of data that the module collects from several parts, in bytes. A longer message is
 /// streamed to a node, or is rejected if its mechanism can't be streamed.
-pub(super) const MAX_BUFFERED: usize = 64 * 1024;
+pub(super) const MAX_BUFFERED_LEN: usize = 64 * 1024;
 
-/// A multi-part operation on a node. Its number is valid only on that node, and it's lost if the node stops.
+/// A multi-part operation on a node. Only that node knows the stream's number, so the stream is lost if the
+/// node stops.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stream {
     node: NodeId,
@@ -21,7 +22,7 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    /// Opens a stream, sends `operation.data` followed by `rest`, and returns the stream with the output so
+    /// Opens a stream, and sends `operation.data` followed by `rest`. Returns the stream and its output so
     /// far.
     ///
     /// # Errors
@@ -37,7 +38,7 @@ impl Stream {
         // stream.
         let mut long_data: &[u8] = &[];
         if operation.data.is_empty() {
-            let (first_chunk, remainder) = rest.split_at(rest.len().min(MAX_CHUNK));
+            let (first_chunk, remainder) = rest.split_at(rest.len().min(MAX_CHUNK_LEN));
             (operation.data, long_data) = split_data(first_chunk);
             rest = remainder;
         }
@@ -61,7 +62,7 @@ impl Stream {
     /// The errors of the node and of the connection. After an error, the stream no longer exists.
     pub(super) fn update(self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
         let mut output = Blob::new();
-        for chunk in data.chunks(MAX_CHUNK) {
+        for chunk in data.chunks(MAX_CHUNK_LEN) {
             let (data, long_data) = split_data(chunk);
             let request = Request::Update { stream: self.number, data };
             let reply = nodes.send(Route::Node(self.node), &request, long_data, None)?;
@@ -77,13 +78,22 @@ impl Stream {
         Ok(output)
     }
 
-    /// Closes the stream, and returns the rest of the output or the new signature. A verification checks
-    /// `signature` and returns nothing.
+    /// Closes the stream of a cipher, and returns the rest of the output.
+    ///
+    /// # Errors
+    ///
+    /// The errors of the node and of the connection.
+    pub(super) fn finish(self, nodes: &dyn Nodes) -> Result<Blob> {
+        self.finish_with_signature(nodes, Blob::new())
+    }
+
+    /// Closes the stream. A verification checks `signature`, and returns an empty blob. Any other operation
+    /// takes an empty `signature`, and returns the new signature or the rest of the output.
     ///
     /// # Errors
     ///
     /// `CKR_SIGNATURE_INVALID` for a wrong `signature`, and the errors of the node and of the connection.
-    pub(super) fn finish(self, nodes: &dyn Nodes, signature: Blob) -> Result<Blob> {
+    pub(super) fn finish_with_signature(self, nodes: &dyn Nodes, signature: Blob) -> Result<Blob> {
         response_bytes(
             nodes.call(Route::Node(self.node), &Request::Finish { stream: self.number, signature })?,
         )
@@ -95,8 +105,8 @@ impl Stream {
     }
 }
 
-/// Returns short data as a copy for the request, and long data as a slice to send alongside the request. The
-/// other value is empty. Long data isn't copied, because copying it takes as long as encrypting it.
+/// Returns `data` either as a copy to put into the request, or as a slice to send alongside the request. The
+/// other value is empty. Only short data is copied, because copying long data takes as long as encrypting it.
 pub(super) fn split_data(data: &[u8]) -> (Blob, &[u8]) {
     if data.len() < MIN_LONG_DATA_LEN { (Blob::from(data), &[]) } else { (Blob::new(), data) }
 }

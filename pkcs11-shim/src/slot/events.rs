@@ -16,14 +16,15 @@ use crate::{state, token_directory};
 
 /// The time between two polls of the clusters.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The time between two checks whether another thread has called `C_Finalize`.
+/// How long a waiting thread sleeps before it checks again whether another thread has called `C_Finalize`.
 const FINALIZE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The presence of a slot's token as the application last saw it, or `None` before the first look.
+/// The state of a slot's token as the application last saw it, or `None` if it hasn't seen the slot yet.
 #[derive(Default)]
 pub(super) struct ReportedPresence(Mutex<Option<Presence>>);
 
-/// The serial number of the slot's cluster, or `None` if no node can be reached.
+/// The serial number of the slot's cluster, or `None` if no node can be reached. A different serial number
+/// means that another cluster has replaced the token.
 type Presence = Option<Arc<str>>;
 
 /// Implements `C_WaitForSlotEvent` (PKCS#11 3.2, section 5.5).
@@ -50,7 +51,7 @@ pub(crate) fn wait(
         if let Some(slot) = find_event(module) {
             return output.put(narrow(slot.id())?);
         }
-        if let Some(error) = error_of_all_devices(module, call) {
+        if let Some(error) = rejection_by_all_devices(module, call) {
             return Err(error);
         }
         if !is_blocking {
@@ -62,15 +63,19 @@ pub(crate) fn wait(
 
 /// Polls the clusters, and returns the first slot whose token has changed since the application last saw it.
 fn find_event(module: &Module) -> Option<&Arc<Slot>> {
-    module.slots().iter().find(|slot| !slot.is_always_present() && slot.reported_presence.update(slot))
+    module
+        .slots()
+        .iter()
+        .find(|slot| !slot.is_assumed_present() && slot.reported_presence.poll_for_change(slot))
 }
 
-/// Returns an error if the devices of all slots reject the call, because they don't have the function.
+/// Returns an error if every slot imitates a device that doesn't implement `C_WaitForSlotEvent`.
 ///
-/// The result can change between polls: a slot without a cluster may get a cluster with another profile.
-fn error_of_all_devices(module: &Module, call: &Call<'_>) -> Option<Error> {
+/// This is checked after each poll, because a slot's device can change when a cluster appears in it.
+fn rejection_by_all_devices(module: &Module, call: &Call<'_>) -> Option<Error> {
     let errors =
         module.slots().iter().map(|slot| slot.device().check(call, Target { slot, session: None }).err());
+    // `Option::and` yields `None` as soon as one device accepts the call.
     errors.reduce(Option::and).flatten()
 }
 
@@ -94,7 +99,7 @@ impl ReportedPresence {
     }
 
     /// Probes the slot's cluster and records its presence. Returns whether the presence has changed.
-    fn update(&self, slot: &Slot) -> bool {
+    fn poll_for_change(&self, slot: &Slot) -> bool {
         let presence = slot.probe_serial();
         let previous = lock(&self.0).replace(presence.clone());
         previous.is_some_and(|previous| previous != presence)

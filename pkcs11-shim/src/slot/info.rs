@@ -1,4 +1,7 @@
 //! The PKCS#11 functions that list and describe slots, tokens and mechanisms.
+//!
+//! Each slot's token is a cluster. A fault plan, which injects failures for tests, can also add unusable
+//! slots ([`OtherSlot`]).
 
 use std::sync::Arc;
 
@@ -13,7 +16,7 @@ use strongroom_model::{Limits, MechanismType, Profile, Result, UnusualAnswer};
 use strongroom_wire::ClusterInfo;
 
 use crate::abi::{OutList, OutPtr, narrow, narrow_limit, widen};
-use crate::login::MAX_PIN;
+use crate::login::MAX_PIN_LEN;
 use crate::module::Module;
 use crate::slot::Slot;
 use crate::slot::other_slots::{self, OtherSlot};
@@ -23,8 +26,8 @@ use crate::watched;
 const MANUFACTURER: &str = "Strongroom";
 /// The version of the module and of the nodes, which are released together.
 const VERSION: CK_VERSION = CK_VERSION {
-    major: decimal(env!("CARGO_PKG_VERSION_MAJOR")),
-    minor: decimal(env!("CARGO_PKG_VERSION_MINOR")),
+    major: parse_decimal(env!("CARGO_PKG_VERSION_MAJOR")),
+    minor: parse_decimal(env!("CARGO_PKG_VERSION_MINOR")),
 };
 
 /// Returns the result of `C_GetInfo` for a module that imitates no other library.
@@ -41,16 +44,17 @@ pub(crate) fn library_info(cryptoki: CK_VERSION) -> CK_INFO {
 /// Implements `C_GetSlotList`.
 pub(crate) fn slot_list(module: &Module, only_with_token: bool, list: OutList<CK_SLOT_ID>) -> Result<()> {
     list.check_not_null()?;
+    // The list may grow only at a count query, so that the count still holds for the call that follows.
     if list.is_count_query() {
-        module.add_spare_slot();
+        module.add_spare_slot_if_needed();
     }
 
     let mut ids = Vec::new();
-    if watched::plan_demands(UnusualAnswer::OtherSlot) {
-        ids = other_slots::list(only_with_token);
+    if watched::fault_plan_demands(UnusualAnswer::OtherSlot) {
+        ids = other_slots::enable_and_list(only_with_token);
     }
     for slot in module.slots() {
-        if !only_with_token || slot.is_present() {
+        if !only_with_token || slot.probe_presence() {
             ids.push(narrow(slot.id())?);
         }
     }
@@ -67,7 +71,7 @@ pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: OutPtr<CK_SLOT_
 
     // The standard says that a slot without `CKF_REMOVABLE_DEVICE` always has a token. Some applications poll
     // the slots that have this flag, so it's set only while the token is absent.
-    let presence = if slot.is_present() { CKF_TOKEN_PRESENT } else { CKF_REMOVABLE_DEVICE };
+    let presence = if slot.probe_presence() { CKF_TOKEN_PRESENT } else { CKF_REMOVABLE_DEVICE };
     // Only the `standard` profile reports a software slot. The other profiles claim to be hardware.
     let hardware = if slot.profile_settings().profile == Profile::Standard { 0 } else { CKF_HW_SLOT };
     let mut description = CK_SLOT_INFO {
@@ -98,6 +102,7 @@ pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: OutPtr<CK_TOKE
     }
     let slot = module.slot(slot)?;
 
+    // A slot has a directory only in SoftHSM mode, where the token's header file provides the information.
     let mut description =
         if slot.directory.is_some() { token::info(slot)? } else { cluster_token_info(slot)? };
     slot.device().describe_token(module, slot, &mut description);
@@ -105,8 +110,8 @@ pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: OutPtr<CK_TOKE
 }
 
 fn cluster_token_info(slot: &Slot) -> Result<CK_TOKEN_INFO> {
-    let cluster = slot.cluster_info()?;
-    let (read_only, read_write) = slot.login_state.sessions();
+    let cluster = slot.fetch_cluster_info()?;
+    let sessions = slot.login_state.sessions();
     let limits = Limits::of(cluster.profile);
 
     Ok(CK_TOKEN_INFO {
@@ -114,10 +119,10 @@ fn cluster_token_info(slot: &Slot) -> Result<CK_TOKEN_INFO> {
         serialNumber: padded(&cluster.serial),
         flags: token_flags(&cluster),
         ulMaxSessionCount: narrow(limits.sessions)?,
-        ulSessionCount: narrow(read_only + read_write)?,
+        ulSessionCount: narrow(sessions.total())?,
         ulMaxRwSessionCount: narrow(limits.sessions)?,
-        ulRwSessionCount: narrow(read_write)?,
-        ulMaxPinLen: narrow(MAX_PIN)?,
+        ulRwSessionCount: narrow(sessions.read_write)?,
+        ulMaxPinLen: narrow(MAX_PIN_LEN)?,
         ulMinPinLen: narrow(cluster.min_password)?,
         ..base_token_info()
     })
@@ -154,7 +159,7 @@ pub(crate) fn mechanism_list(
     let slot = slot_for_mechanisms(module, slot)?;
 
     let node_mechanisms = slot.mechanisms()?;
-    let entries = slot.device().mechanisms(&node_mechanisms);
+    let entries = slot.device().mechanism_list(&node_mechanisms);
     let kinds = entries.iter().map(|entry| narrow(entry.kind)).collect::<Result<Vec<_>>>()?;
     list.fill(&kinds)
 }
@@ -170,7 +175,7 @@ pub(crate) fn mechanism_info(
     let slot = slot_for_mechanisms(module, slot)?;
 
     let node_mechanisms = slot.mechanisms()?;
-    let entry = slot.device().mechanism(&node_mechanisms, MechanismType(widen(kind)))?;
+    let entry = slot.device().mechanism_info(&node_mechanisms, MechanismType(widen(kind)))?;
     info.put(CK_MECHANISM_INFO {
         ulMinKeySize: narrow_limit(entry.min_key),
         ulMaxKeySize: narrow_limit(entry.max_key),
@@ -187,18 +192,24 @@ fn slot_for_mechanisms(module: &Module, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
     }
 }
 
-/// Returns the token's flags, by which some applications decide which functions to call.
+/// Returns the token's flags. Some applications use them to decide which functions to call.
 fn token_flags(cluster: &ClusterInfo) -> CK_FLAGS {
-    let flags = [
-        // `CKF_RESTORE_KEY_NOT_NEEDED` holds because only the state of a digest can be saved.
-        (true, CKF_RNG | CKF_LOGIN_REQUIRED | CKF_DUAL_CRYPTO_OPERATIONS | CKF_RESTORE_KEY_NOT_NEEDED),
+    // `CKF_RESTORE_KEY_NOT_NEEDED` holds because only a digest's state can be saved, and a digest has no key.
+    const FIXED_FLAGS: CK_FLAGS =
+        CKF_RNG | CKF_LOGIN_REQUIRED | CKF_DUAL_CRYPTO_OPERATIONS | CKF_RESTORE_KEY_NOT_NEEDED;
+
+    // The user PIN flags describe the default user, whose PIN needs no `name:` prefix.
+    let conditional_flags = [
         (cluster.initialized, CKF_TOKEN_INITIALIZED),
         (cluster.initialized && cluster.default_user.is_some(), CKF_USER_PIN_INITIALIZED),
         (cluster.default_user_failing, CKF_USER_PIN_COUNT_LOW),
         (cluster.default_user_final_try, CKF_USER_PIN_FINAL_TRY),
         (cluster.default_user_locked, CKF_USER_PIN_LOCKED),
     ];
-    flags.into_iter().filter(|(applies, _)| *applies).fold(0, |all, (_, flag)| all | flag)
+    conditional_flags
+        .into_iter()
+        .filter(|(applies, _)| *applies)
+        .fold(FIXED_FLAGS, |all, (_, flag)| all | flag)
 }
 
 /// Pads `text` with spaces to a fixed-size field. Longer text is truncated at a character boundary.
@@ -210,7 +221,7 @@ pub(crate) fn padded<const N: usize>(text: &str) -> [u8; N] {
 }
 
 /// Parses a decimal number at compile time.
-const fn decimal(digits: &str) -> u8 {
+const fn parse_decimal(digits: &str) -> u8 {
     let digits = digits.as_bytes();
     let mut number = 0;
     let mut at = 0;
@@ -230,7 +241,7 @@ mod tests {
         assert_eq!(&padded::<6>("abc"), b"abc   ");
         assert_eq!(&padded::<2>("abc"), b"ab");
         assert_eq!(&padded::<4>("ab\u{20ac}"), b"ab  ");
-        assert_eq!(decimal("12"), 12);
+        assert_eq!(parse_decimal("12"), 12);
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Counts a slot's sessions and records its login. They share a lock, because PKCS#11 forbids read-only
-//! sessions while the officer is logged in.
+//! Counts a slot's sessions and records its login. The counts and the login share a lock, because PKCS#11
+//! forbids read-only sessions while the security officer is logged in.
 
 use std::sync::Mutex;
 
@@ -13,12 +13,24 @@ pub(crate) type User = (Role, Option<UserName>);
 
 /// The number of a slot's open sessions, and the user who is logged in.
 #[derive(Default)]
-pub(crate) struct LoginState(Mutex<Counts>);
+pub(crate) struct LoginState(Mutex<Inner>);
+
+/// The numbers of a slot's open sessions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SessionCounts {
+    pub(crate) read_only: usize,
+    pub(crate) read_write: usize,
+}
+
+impl SessionCounts {
+    pub(crate) fn total(self) -> usize {
+        self.read_only + self.read_write
+    }
+}
 
 #[derive(Default)]
-struct Counts {
-    read_only: usize,
-    read_write: usize,
+struct Inner {
+    sessions: SessionCounts,
     user: Option<User>,
     /// Whether the officer's login request is in flight.
     officer_login_pending: bool,
@@ -37,37 +49,36 @@ impl LoginState {
         is_officer_logged_in: bool,
         limit: usize,
     ) -> Result<()> {
-        let mut counts = lock(&self.0);
-        if counts.read_only + counts.read_write >= limit {
+        let mut inner = lock(&self.0);
+        if inner.sessions.total() >= limit {
             let message = format!("{limit} sessions are open, which is the maximum; close some");
             return Err(Error::new(ReturnCode::SESSION_COUNT, message));
         }
 
         if read_write {
-            counts.read_write += 1;
-        } else if is_officer_logged_in || counts.officer_login_pending {
+            inner.sessions.read_write += 1;
+        } else if is_officer_logged_in || inner.officer_login_pending {
             let message = "while the officer is logged in, only read-write sessions can be opened";
             return Err(Error::new(ReturnCode::SESSION_READ_WRITE_SO_EXISTS, message));
         } else {
-            counts.read_only += 1;
+            inner.sessions.read_only += 1;
         }
         Ok(())
     }
 
-    /// Removes a session from the count. Returns true if it was the last session and a user is still logged
-    /// in. The caller must hold [`state::block_forks`].
+    /// Removes a session from the count. The caller must hold [`state::block_forks`].
+    ///
+    /// Returns whether the caller must log the user out, because this was the last session.
     pub(crate) fn remove_session(&self, read_write: bool) -> bool {
-        let mut counts = lock(&self.0);
-        let count = if read_write { &mut counts.read_write } else { &mut counts.read_only };
+        let mut inner = lock(&self.0);
+        let count = if read_write { &mut inner.sessions.read_write } else { &mut inner.sessions.read_only };
         *count = count.saturating_sub(1);
 
-        counts.read_only + counts.read_write == 0 && counts.user.is_some()
+        inner.sessions.total() == 0 && inner.user.is_some()
     }
 
-    /// Returns the number of read-only sessions and the number of read-write sessions.
-    pub(crate) fn sessions(&self) -> (usize, usize) {
-        let counts = lock(&self.0);
-        (counts.read_only, counts.read_write)
+    pub(crate) fn sessions(&self) -> SessionCounts {
+        lock(&self.0).sessions
     }
 
     /// Returns the user who has logged in and hasn't logged out.
@@ -82,29 +93,29 @@ impl LoginState {
     /// `CKR_SESSION_READ_ONLY_EXISTS` if a read-only session is open.
     pub(crate) fn start_officer_login(&self) -> Result<()> {
         let _fork_guard = state::block_forks();
-        let mut counts = lock(&self.0);
-        if counts.read_only > 0 {
+        let mut inner = lock(&self.0);
+        if inner.sessions.read_only > 0 {
             let message = "the officer can't log in while read-only sessions are open";
             return Err(Error::new(ReturnCode::SESSION_READ_ONLY_EXISTS, message));
         }
 
-        counts.officer_login_pending = true;
+        inner.officer_login_pending = true;
         Ok(())
     }
 
     /// Records a login, or a logout or failed login if `user` is `None`.
     pub(crate) fn set_user(&self, user: Option<User>) {
         let _fork_guard = state::block_forks();
-        let mut counts = lock(&self.0);
-        counts.user = user;
-        counts.officer_login_pending = false;
+        let mut inner = lock(&self.0);
+        inner.user = user;
+        inner.officer_login_pending = false;
     }
 
     /// Copies the login for a forked child. The counts start at zero, and the child adds the sessions that it
     /// inherits.
     pub(crate) fn for_forked_child(&self) -> Self {
-        let user = self.0.try_lock().ok().and_then(|counts| counts.user.clone());
-        Self(Mutex::new(Counts { user, ..Counts::default() }))
+        let user = self.0.try_lock().ok().and_then(|inner| inner.user.clone());
+        Self(Mutex::new(Inner { user, ..Inner::default() }))
     }
 }
 
@@ -135,7 +146,7 @@ mod tests {
             code(login_state.add_session(false, true, MAX_SESSIONS)),
             Some(ReturnCode::SESSION_READ_WRITE_SO_EXISTS)
         );
-        assert_eq!(login_state.sessions(), (0, 1));
+        assert_eq!(login_state.sessions(), SessionCounts { read_only: 0, read_write: 1 });
         assert!(login_state.remove_session(true));
         login_state.set_user(None);
         login_state.add_session(false, false, MAX_SESSIONS).unwrap();
@@ -151,6 +162,7 @@ mod tests {
         assert_eq!(code(login_state.add_session(true, false, 1024)), Some(ReturnCode::SESSION_COUNT));
         login_state.add_session(true, false, MAX_SESSIONS).unwrap();
         let child = login_state.for_forked_child();
-        assert_eq!((child.sessions(), child.user()), ((0, 0), Some((Role::CryptoUser, None))));
+        let no_sessions = SessionCounts { read_only: 0, read_write: 0 };
+        assert_eq!((child.sessions(), child.user()), (no_sessions, Some((Role::CryptoUser, None))));
     }
 }

@@ -1,7 +1,11 @@
-//! Slots. A [`Slot`] represents one cluster, with its client, its login and its cached objects.
+//! Slots. A [`Slot`] represents one cluster, with the client that sends requests to the cluster's nodes, the
+//! login, and the cached objects.
 //!
 //! `info` and `events` implement the PKCS#11 functions that describe slots. `objects` translates object
 //! handles, and `other_slots` has the unusable slots that a fault plan can add.
+//!
+//! In SoftHSM mode, the slots come from SoftHSM's token directory. The last one is a *spare slot*: it has no
+//! cluster until `C_InitToken` creates a token in it.
 
 pub(crate) mod events;
 pub(crate) mod info;
@@ -44,6 +48,7 @@ pub(crate) struct Slot {
     client: OnceLock<Arc<Client>>,
     pub(crate) device_choice: DeviceChoice,
     object_cache: ObjectCache,
+    /// Counts logouts, in order to invalidate the handles of private objects from earlier logins.
     logouts: LogoutCounter,
     /// The mapping to 32-bit object handles, if the application can't hold the cluster's 64-bit handles.
     handles: Option<HandleTable>,
@@ -72,8 +77,9 @@ impl Slot {
     pub(crate) fn from_config(config_path: Option<Arc<Path>>) -> Result<Vec<Self>> {
         let config = configuration::load(config_path.as_deref());
 
-        // Under AWS's file name, the module fails as AWS's library does without a cluster. It prints the
-        // cause, because users of that library don't know about `STRONGROOM_LOG`.
+        // If the module is installed under the file name of AWS's library, it fails without a cluster, as
+        // that library does. It prints the cause, because users of that library don't know about
+        // `STRONGROOM_LOG`.
         if library_name::has_aws_name() {
             let slots = config
                 .map_err(Error::from)
@@ -89,7 +95,8 @@ impl Slot {
             Err(error) => {
                 log::write(Level::Error, format_args!("no configuration: {error}"));
                 token_directory::warn_if_copied();
-                Ok(vec![Self::new(0, config_path, OnceLock::new())])
+                let index = 0;
+                Ok(vec![Self::new(index, config_path, OnceLock::new())])
             }
         }
     }
@@ -112,7 +119,7 @@ impl Slot {
         Ok(slots)
     }
 
-    /// Creates a slot in SoftHSM mode. The slot is a spare slot until [`Self::connect`] gives it a client.
+    /// Creates a slot in SoftHSM mode. It's a spare slot until [`Self::create_client`] is called.
     pub(crate) fn from_directory(index: usize, directory: DirectorySlot) -> Self {
         Self {
             directory: Some(directory),
@@ -177,7 +184,7 @@ impl Slot {
         if self.index >= config.clusters.len() {
             return Err(ReturnCode::TOKEN_NOT_PRESENT.into());
         }
-        self.connect(config.clusters.swap_remove(self.index))
+        self.create_client(config.clusters.swap_remove(self.index))
     }
 
     /// Returns the cluster's client if the slot already has one, without searching for a configuration.
@@ -192,8 +199,9 @@ impl Slot {
 
     /// Returns whether the token counts as present without a request to a node.
     ///
-    /// In SoftHSM mode, only a fault plan can remove a token, and a request would start the token's daemon.
-    pub(crate) fn is_always_present(&self) -> bool {
+    /// That is the case in SoftHSM mode, where a request would needlessly start the token's daemon. But a
+    /// fault plan can remove the token, so a slot with a plan must be checked.
+    pub(crate) fn is_assumed_present(&self) -> bool {
         self.directory.is_some() && !self.existing_client().is_some_and(|client| client.has_plan())
     }
 
@@ -202,7 +210,7 @@ impl Slot {
     /// # Errors
     ///
     /// Fails if the cluster's twin can't be loaded; see [`DeviceChoice::configure`].
-    pub(crate) fn connect(&self, cluster: ClusterConfig) -> Result<&Arc<Client>> {
+    pub(crate) fn create_client(&self, cluster: ClusterConfig) -> Result<&Arc<Client>> {
         self.device_choice.configure(&cluster)?;
         let client = new_client(cluster);
 
@@ -229,18 +237,19 @@ impl Slot {
     /// # Errors
     ///
     /// `CKR_TOKEN_NOT_PRESENT` if no node can be reached.
-    pub(crate) fn cluster_info(&self) -> Result<Arc<ClusterInfo>> {
+    pub(crate) fn fetch_cluster_info(&self) -> Result<Arc<ClusterInfo>> {
         self.client()?.probe_with_reconnect()
     }
 
-    /// Returns whether a node of the cluster can be reached. If not, logs the cause, because an empty slot
-    /// isn't an error that the application could report.
-    pub(crate) fn is_present(&self) -> bool {
-        if self.is_always_present() {
+    /// Returns whether the token is present, which means that a node of the cluster can be reached. If not,
+    /// logs the cause, because the application sees only an empty slot and no error. The first result becomes
+    /// the state that `C_WaitForSlotEvent` compares with.
+    pub(crate) fn probe_presence(&self) -> bool {
+        if self.is_assumed_present() {
             return true;
         }
 
-        let serial = match self.cluster_info() {
+        let serial = match self.fetch_cluster_info() {
             Ok(cluster) => Some(Arc::from(&*cluster.serial)),
             Err(error) => {
                 log::write(Level::Warn, format_args!("slot {} has no token: {error}", self.id()));
@@ -299,7 +308,7 @@ impl Slot {
 
     /// Returns whether the application has an open session with this slot.
     pub(crate) fn has_sessions(&self) -> bool {
-        self.login_state.sessions() != (0, 0)
+        self.login_state.sessions().total() > 0
     }
 
     /// Returns the cluster's profile and its options. Until the client has reached the cluster, returns the
@@ -332,6 +341,8 @@ impl Slot {
     /// which objects are visible.
     pub(crate) fn set_user(&self, user: Option<User>) {
         let is_logout = user.is_none() && self.login_state.user().is_some();
+        // With the `standard` profile, a logout invalidates the handles of private objects permanently. With
+        // other profiles, those of token objects work again after the next login.
         if is_logout && self.profile_settings().profile == Profile::Standard {
             self.logouts.increment();
         }

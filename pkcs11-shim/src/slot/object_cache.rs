@@ -8,31 +8,37 @@ use strongroom_model::{Handle, ObjectInfo};
 
 use crate::sync::{HandleHasher, read, write};
 
+/// The number of shards. Each has its own lock, so that threads with different objects rarely contend.
 const SHARD_COUNT: usize = 16;
 /// The maximum number of objects in a shard. Inserting into a full shard clears the shard first.
 const MAX_SHARD_LEN: usize = 1024;
 
-/// Object information, each entry tagged with the revision of the cluster's state at which it was read.
+/// Object information by handle. An entry is valid only at the *revision* at which it was read. The revision
+/// is the sequence number of the last change to the cluster's state.
 ///
-/// A stale entry can't grant access, because the node checks every request again.
+/// An outdated entry can't grant access, because the node checks every request again.
 #[derive(Default)]
 pub(crate) struct ObjectCache {
     shards: [RwLock<Shard>; SHARD_COUNT],
 }
 
-/// A map from an object's handle to the revision and the information.
-type Shard = HashMap<u64, (u64, Arc<ObjectInfo>), BuildHasherDefault<HandleHasher>>;
+type Shard = HashMap<Handle, Entry, BuildHasherDefault<HandleHasher>>;
+
+struct Entry {
+    revision: u64,
+    info: Arc<ObjectInfo>,
+}
 
 impl ObjectCache {
     /// Returns an object's information, if it was cached at exactly this revision.
     pub(crate) fn get(&self, handle: Handle, revision: u64) -> Option<Arc<ObjectInfo>> {
-        match read(self.shard(handle)).get(&handle.0) {
-            Some((cached_revision, info)) if *cached_revision == revision => Some(info.clone()),
+        match read(self.shard(handle)).get(&handle) {
+            Some(entry) if entry.revision == revision => Some(entry.info.clone()),
             _ => None,
         }
     }
 
-    /// Caches an object's information at `revision`, and returns the shared entry.
+    /// Caches an object's information at `revision`, and returns it in the `Arc` that the cache holds.
     pub(crate) fn insert(&self, info: ObjectInfo, revision: u64) -> Arc<ObjectInfo> {
         let info = Arc::new(info);
         let mut shard = write(self.shard(info.handle));
@@ -40,19 +46,19 @@ impl ObjectCache {
             shard.clear();
         }
 
-        shard.insert(info.handle.0, (revision, info.clone()));
+        shard.insert(info.handle, Entry { revision, info: info.clone() });
         info
     }
 
     /// Evicts an object, if it's cached.
     pub(crate) fn remove(&self, handle: Handle) {
-        write(self.shard(handle)).remove(&handle.0);
+        write(self.shard(handle)).remove(&handle);
     }
 
     /// Evicts the objects for which `keep` returns false.
     pub(crate) fn retain(&self, keep: impl Fn(Handle) -> bool) {
         for shard in &self.shards {
-            write(shard).retain(|handle, _| keep(Handle(*handle)));
+            write(shard).retain(|handle, _| keep(*handle));
         }
     }
 

@@ -1,4 +1,11 @@
 //! Translates object handles between the application and the cluster, and maintains the slot's object cache.
+//!
+//! A handle has three forms:
+//!
+//! 1. The application's `CK_OBJECT_HANDLE`, which may have only 32 bits or an offset.
+//! 2. The module's 64-bit [`Handle`]. For a private token object, it may have a *logout mark*: high bits that
+//!    change at each logout, and so invalidate older handles (see [`crate::handles`]).
+//! 3. The cluster's [`Handle`], which is the same without the logout mark.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -13,8 +20,8 @@ use crate::abi::{narrow, widen};
 use crate::handles::MarkedHandle;
 
 impl Slot {
-    /// Returns a key's information from the cache, which is at most a second out of date, or else from a
-    /// node.
+    /// Returns a key's information from the cache, or else from a node. A cached result is at most a second
+    /// out of date.
     ///
     /// # Errors
     ///
@@ -36,8 +43,8 @@ impl Slot {
             return Err(invalid_key("0 is never a key's handle".to_owned()));
         }
 
-        // The key may change during the request, so the cache entry gets the revision from before the
-        // request.
+        // Read the cluster's revision before the request. If the key changes during the request, the cache
+        // entry then counts as outdated.
         let revision = self.client()?.revision();
         let mut info = self.fetch_object(self.cluster_handle(handle)?)?;
         self.logouts.mark(&mut info);
@@ -101,16 +108,17 @@ impl Slot {
     }
 
     /// Prepares an object from a node's response for [`Self::application_handle`]: adds the logout mark to
-    /// its handle, and enters it in the handle table. `creator` is the session that has just created the
-    /// object.
+    /// its handle, and enters it in the handle table. If the object is new, `creator` is the session that has
+    /// created it.
     pub(crate) fn register_object(&self, info: &mut ObjectInfo, creator: Option<u64>) {
         let unmarked = info.handle;
         self.logouts.mark(info);
 
         if let Some(handles) = &self.handles {
             let owning_session = if info.token { None } else { creator };
-            let ends_with_login = info.private && (!info.token || info.handle != unmarked);
-            handles.insert(info.handle, owning_session, ends_with_login);
+            // A logout destroys private session objects, and invalidates the handles that have a mark.
+            let ends_at_logout = info.private && (!info.token || info.handle != unmarked);
+            handles.insert(info.handle, owning_session, ends_at_logout);
         }
     }
 
@@ -119,7 +127,7 @@ impl Slot {
     pub(crate) fn resolve_handle(&self, handle: CK_OBJECT_HANDLE) -> Handle {
         let number = self.rotation.to_cluster(widen(handle));
         match &self.handles {
-            Some(handles) => handles.object(number),
+            Some(handles) => handles.handle_for(number),
             None => Handle(number),
         }
     }
@@ -132,12 +140,14 @@ impl Slot {
     /// `CKR_HOST_MEMORY` if the process has used up all 32-bit handles.
     pub(crate) fn application_handle(&self, object: Handle) -> Result<CK_OBJECT_HANDLE> {
         let number = match &self.handles {
-            Some(handles) => handles.number(object)?,
+            Some(handles) => handles.number_for(object)?,
             None => object.0,
         };
         narrow(self.rotation.to_application(number))
     }
 
+    /// Returns whether an object is public, from the cache or else from a node. A private object isn't cached
+    /// here, because `handle` has no logout mark.
     fn is_public(&self, handle: Handle) -> Result<bool> {
         let revision = self.client()?.revision();
         if let Some(info) = self.object_cache.get(handle, revision) {
@@ -172,8 +182,8 @@ impl Slot {
         }
     }
 
-    /// Removes a closed session's objects from the handle table. Evicts the session objects of all sessions
-    /// from the cache, which doesn't record the session that an object belongs to.
+    /// Removes a closed session's objects from the handle table. The cache doesn't record which session an
+    /// object belongs to, so it evicts the session objects of all sessions.
     pub(crate) fn remove_session_objects(&self, session: u64) {
         if let Some(handles) = &self.handles {
             handles.end_session(session);

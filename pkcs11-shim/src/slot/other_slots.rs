@@ -1,4 +1,5 @@
-//! The two unusable slots that a fault plan with `answer = "other-slot"` lists before the clusters' slots.
+//! Two unusable slots, which test whether an application blindly picks the first slot. A fault plan with
+//! `answer = "other-slot"` makes `C_GetSlotList` return them before the clusters' slots.
 //!
 //! The first slot is empty, like a card reader without a card. The second has an uninitialized token, like
 //! SoftHSM's spare slot.
@@ -24,7 +25,7 @@ pub(crate) struct OtherSlot {
 }
 
 /// Returns the IDs of the fault plan's slots for `C_GetSlotList`, and makes the IDs valid.
-pub(crate) fn list(only_with_token: bool) -> Vec<CK_SLOT_ID> {
+pub(crate) fn enable_and_list(only_with_token: bool) -> Vec<CK_SLOT_ID> {
     ARE_LISTED.store(true, Ordering::Relaxed);
     if only_with_token { vec![UNINITIALIZED_SLOT_ID] } else { vec![EMPTY_SLOT_ID, UNINITIALIZED_SLOT_ID] }
 }

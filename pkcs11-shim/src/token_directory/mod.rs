@@ -1,5 +1,8 @@
 //! SoftHSM mode: after `strongroom softhsm on`, the module replaces SoftHSM's library, and its slots come
 //! from SoftHSM's token directory. `docs/internals/softhsm-mode.md` explains the whole mode.
+//!
+//! Each token has its own subdirectory, and its own daemon that starts on demand. As in SoftHSM, the last
+//! slot is a *spare slot*, in which `C_InitToken` creates the next token.
 
 pub(crate) mod token;
 
@@ -25,16 +28,17 @@ use crate::state;
 pub(crate) struct DirectorySlot {
     pub(crate) id: u64,
     settings: Arc<Settings>,
-    /// The token's header as first read. It's the fallback once the token's directory is moved or deleted.
+    /// The token's label, serial number and flags as first read. They're used if the token's directory is
+    /// later moved or deleted. Unset in a spare slot.
     header: OnceLock<Header>,
 }
 
 /// The settings that `C_Initialize` has read, which all slots share.
 struct Settings {
     config: Config,
-    /// The directory of the tokens. The path is absolute, since the application may change its working
+    /// SoftHSM's token directory. The path is absolute, since the application may change its working
     /// directory.
-    tokens: PathBuf,
+    tokens_path: PathBuf,
     mode: &'static Mode,
 }
 
@@ -42,8 +46,10 @@ struct Settings {
 pub(crate) struct Mode {
     /// The path of the `strongroom` command, which runs the daemon of each token.
     command: PathBuf,
+    /// The default paths of the SoftHSM library that the module replaces.
     defaults: BuildDefaults,
-    /// The twin file that describes SoftHSM itself. Only `strongroom softhsm on --strict` writes it.
+    /// The *twin file* for SoftHSM itself, which describes a device's behavior for the module to imitate.
+    /// Only `strongroom softhsm on --strict` writes it.
     twin: Option<PathBuf>,
 }
 
@@ -76,10 +82,12 @@ impl DirectorySlot {
 pub(crate) fn mode() -> Option<&'static Mode> {
     static MODE: OnceLock<Option<Mode>> = OnceLock::new();
 
-    // `get_or_init` isn't used, because forks must be blocked while the cell is set, but not during I/O.
+    // Forks must be blocked while the cell is set, but not while the files are read, so `get_or_init` won't
+    // do. If threads race, each reads the files, and the first result is kept.
     if MODE.get().is_none() {
         let found = Mode::detect();
         if found.is_some() {
+            // Relax the limits and rules in which SoftHSM is more permissive.
             leniency::enable();
         }
 
@@ -107,8 +115,8 @@ pub(crate) fn imitates_softhsm(slot: &Slot) -> bool {
     twin.is_none() || twin == mode().and_then(|mode| mode.twin.as_ref())
 }
 
-/// Prints why there are no tokens if this library is a copy named `libsofthsm2.so`, for which SoftHSM mode is
-/// off.
+/// Warns the user if this library is a plain copy named `libsofthsm2.so`. SoftHSM mode is off for such a
+/// copy, so it finds none of SoftHSM's tokens.
 pub(crate) fn warn_if_copied() {
     if let Some(path) = library_path().filter(|path| path.ends_with("libsofthsm2.so")) {
         print_once(&format!(
@@ -142,9 +150,9 @@ pub(crate) fn resets_on_fork(slots: &[Arc<Slot>]) -> bool {
 pub(crate) fn slots(mode: &'static Mode) -> Result<Vec<Slot>> {
     let config_path = mode.defaults.config_path();
     let config = Config::read(&config_path).map_err(|error| unreadable_config(&error))?;
-    let settings = Arc::new(Settings { tokens: mode.defaults.tokens(&config), config, mode });
-    let tokens = TokenDirectory::list(&settings.tokens, report_skipped_token).map_err(|error| {
-        printed_error(format!(
+    let settings = Arc::new(Settings { tokens_path: mode.defaults.tokens(&config), config, mode });
+    let tokens = TokenDirectory::list(&settings.tokens_path, report_skipped_token).map_err(|error| {
+        print_error(format!(
             "{error}; create it, or change directories.tokendir in {}",
             config_path.display()
         ))
@@ -169,7 +177,7 @@ pub(crate) fn slots(mode: &'static Mode) -> Result<Vec<Slot>> {
 
         let directory_slot = DirectorySlot { id, settings: settings.clone(), header: header.into() };
         let slot = Slot::from_directory(slots.len(), directory_slot);
-        slot.connect(mode.client_config(&daemon)?)?;
+        slot.create_client(mode.client_config(&daemon)?)?;
         slots.push(slot);
     }
 
@@ -178,7 +186,7 @@ pub(crate) fn slots(mode: &'static Mode) -> Result<Vec<Slot>> {
     Ok(slots)
 }
 
-/// Returns a new spare slot if the module is in SoftHSM mode, and the last spare slot has received a token.
+/// Returns a new spare slot if the module is in SoftHSM mode, and `C_InitToken` has used the last spare slot.
 pub(crate) fn next_spare(slots: &[Arc<Slot>]) -> Option<Slot> {
     let last = slots.last()?;
     if last.is_spare() {
@@ -201,14 +209,14 @@ pub(crate) fn spare_mechanisms() -> Arc<[MechanismEntry]> {
     entries.collect()
 }
 
-/// Describes the daemon of a listed token. Returns `None` if another program has deleted the token since the
-/// token directory was listed.
+/// Returns the handle through which a token's daemon is started and reached. Returns `None` if another
+/// program has deleted the token since the token directory was listed.
 fn token_daemon(
     directory: &TokenDirectory,
-    slot: u64,
+    slot_id: u64,
     command: &Path,
 ) -> Result<Option<Arc<TokenDaemon>>, TokenError> {
-    match TokenDaemon::new(directory.clone(), slot, command) {
+    match TokenDaemon::new(directory.clone(), slot_id, command) {
         Ok(daemon) => Ok(Some(daemon)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(TokenError::Io { path: directory.path().to_owned(), error }),
@@ -238,15 +246,15 @@ fn report_skipped_token(error: TokenError) {
 
 fn unreadable_config(error: &ConfigError) -> Error {
     // p11-kit loads this library into the programs of all users, including users who may not read the
-    // system's `softhsm2.conf`. Those programs get the error, but nothing is printed.
+    // system's `softhsm2.conf`. Return the error to those programs, but don't clutter their output with it.
     if error.is_permission_denied() && std::env::var_os("SOFTHSM2_CONF").is_none() {
         return Error::new(ReturnCode::GENERAL_ERROR, error.to_string());
     }
-    printed_error(error.to_string())
+    print_error(error.to_string())
 }
 
 /// Prints a message for the user, and returns it as a `CKR_GENERAL_ERROR`.
-fn printed_error(message: String) -> Error {
+fn print_error(message: String) -> Error {
     print_once(&message);
     Error::new(ReturnCode::GENERAL_ERROR, message)
 }
@@ -255,7 +263,8 @@ fn printed_error(message: String) -> Error {
 fn print_once(message: &str) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-    // A forked child may have copied the mutex in the locked state, so waiting for it could block forever.
+    // A forked child may have copied the mutex in the locked state, so waiting for it could block forever. If
+    // the mutex is locked, print the message anyway.
     let is_new = PRINTED.try_lock().map_or(true, |mut printed| printed.insert(message.to_owned()));
     if is_new {
         process_log::report_to_user(format_args!("{message}"));

@@ -1,4 +1,7 @@
 //! Creates tokens in SoftHSM mode, and maintains each token's header: its label, serial number and flags.
+//!
+//! Each token is a directory, and a daemon that starts on demand serves it. The last slot is a *spare slot*,
+//! which has no token and no daemon until `C_InitToken` creates them.
 
 use std::path::Path;
 use std::{fs, io};
@@ -29,11 +32,12 @@ const SPARE_HEADER: Header = Header {
 
 /// Returns the result of `C_GetTokenInfo` from the token's header.
 ///
-/// This works even if the token's daemon can't start, because programs stop searching for their token at the
-/// first error.
+/// Programs stop searching for their token at the first error. So this reads only the header, and succeeds
+/// even if the token's daemon can't start.
 pub(crate) fn info(slot: &Slot) -> Result<CK_TOKEN_INFO> {
-    if !slot.is_always_present() {
-        slot.cluster_info()?;
+    // The exception is a fault plan, which can remove the token. The request only checks that it's present.
+    if !slot.is_assumed_present() {
+        slot.fetch_cluster_info()?;
     }
 
     let header = current_header(slot);
@@ -76,11 +80,20 @@ pub(crate) fn initialize(
     let header =
         Header { flags: COMMON_FLAGS | CKF_TOKEN_INITIALIZED, ..current_header(slot) }.with_label(label);
     let request = Request::InitToken { password: pin.clone(), label: header.name() };
-    let Some(daemon) = token_daemon(slot) else { return create(slot, directory_slot, header, &request) };
+    match token_daemon(slot) {
+        Some(daemon) => reset(slot, daemon, &header, &request),
+        None => create(slot, directory_slot, header, &request),
+    }
+}
 
-    track_pin_check(slot, Role::Admin, || slot.client()?.send(&request, SendOptions::default()).map(drop))?;
+/// Reinitializes an existing token. The daemon checks the security officer's PIN in `request`.
+fn reset(slot: &Slot, daemon: &TokenDaemon, header: &Header, request: &Request) -> Result<()> {
+    track_pin_check(slot, Role::Admin, || slot.client()?.send(request, SendOptions::default()).map(drop))?;
     slot.clear_cache();
-    daemon.directory().write_header(&header).map_err(|error| write_error(daemon.directory().path(), &error))
+    daemon
+        .directory()
+        .write_header(header)
+        .map_err(|error| print_write_error(daemon.directory().path(), &error))
 }
 
 /// Runs `call`, which checks the PIN of `role`. In SoftHSM mode, a wrong PIN then sets the token's
@@ -92,31 +105,38 @@ pub(crate) fn track_pin_check(slot: &Slot, role: Role, call: impl FnOnce() -> Re
     let count_low = if role == Role::Admin { CKF_SO_PIN_COUNT_LOW } else { CKF_USER_PIN_COUNT_LOW };
     // Write errors are ignored, so that a read-only token works without the flag.
     let _ = match &result {
-        Ok(()) => change_flags(daemon, 0, count_low),
-        Err(error) if error.code == ReturnCode::PIN_INCORRECT => change_flags(daemon, count_low, 0),
+        Ok(()) => change_flags(daemon, |flags| flags & !count_low),
+        Err(error) if error.code == ReturnCode::PIN_INCORRECT => {
+            change_flags(daemon, |flags| flags | count_low)
+        }
         _ => Ok(()),
     };
     result
 }
 
-/// Runs `call`. If it changes a token that SoftHSM wrote, warns the user once that SoftHSM won't see the
-/// change.
-pub(crate) fn with_change_notice(
+/// Runs `call`, the body of `function`, and warns the user about its effects on a token that SoftHSM wrote.
+///
+/// Changes to such a token go to a separate *overlay* file, so SoftHSM won't see them. And after a PIN
+/// change, the old PIN may not have been erased.
+pub(crate) fn run_with_change_warnings(
     slot: &Slot,
     function: Function,
     call: impl FnOnce() -> Result<()>,
 ) -> Result<()> {
     let Some(daemon) = token_daemon(slot) else { return call() };
-    if !function.changes() || !daemon.is_of_softhsm() {
+    let may_change_token = function.changes();
+    let is_written_by_softhsm = daemon.is_of_softhsm();
+    if !may_change_token || !is_written_by_softhsm {
         return call();
     }
 
     let overlay = daemon.directory().overlay();
-    let before = files::stamp(&overlay).ok();
+    let stamp_before = files::stamp(&overlay).ok();
     call()?;
 
-    // The overlay file is deleted when its last change is undone, and then there is nothing to warn about.
-    if files::stamp(&overlay).is_ok_and(|after| Some(after) != before) {
+    // Warn if the overlay has changed. It's deleted when its last change is undone, and that needs no
+    // warning.
+    if files::stamp(&overlay).is_ok_and(|stamp| Some(stamp) != stamp_before) {
         print_once(&format!(
             "the token {}: SoftHSM won't see this program's changes, which are in strongroom.changes there and apply \
              only until `strongroom softhsm off`",
@@ -125,40 +145,50 @@ pub(crate) fn with_change_notice(
     }
 
     if function.takes_pin() {
-        // The handshake with the daemon prints a warning if the old PIN couldn't be erased. If the handshake
-        // fails, the application's next call reports the error.
+        // Repeat the handshake with the daemon, which prints a warning if the old PIN couldn't be erased. A
+        // failed handshake is ignored, because the application's next call reports the error.
         let _ = daemon.reach();
     }
     Ok(())
 }
 
-/// Passes the role and PIN of a login, or `None` for a logout, to the token's [`TokenDaemon`]. Does nothing
-/// outside SoftHSM mode.
-pub(crate) fn record_login(slot: &Slot, login: Option<(Role, &[u8])>) {
+/// Stores the role and PIN of a login for later handshakes with the token's daemon. Does nothing outside
+/// SoftHSM mode.
+pub(crate) fn record_login(slot: &Slot, role: Role, pin: &[u8]) {
     if let Some(daemon) = token_daemon(slot) {
-        daemon.set_login(login);
+        daemon.set_login(Some((role, pin)));
+    }
+}
+
+/// Removes the PIN that [`record_login`] has stored.
+pub(crate) fn record_logout(slot: &Slot) {
+    if let Some(daemon) = token_daemon(slot) {
+        daemon.set_login(None);
     }
 }
 
 /// Updates the token's flags after `C_InitPIN` has succeeded. Does nothing outside SoftHSM mode.
 pub(crate) fn record_user_pin(slot: &Slot) -> Result<()> {
     let Some(daemon) = token_daemon(slot) else { return Ok(()) };
-    change_flags(daemon, CKF_USER_PIN_INITIALIZED, CKF_USER_PIN_COUNT_LOW)
-        .map_err(|error| write_error(daemon.directory().path(), &error))
+    change_flags(daemon, |flags| (flags | CKF_USER_PIN_INITIALIZED) & !CKF_USER_PIN_COUNT_LOW)
+        .map_err(|error| print_write_error(daemon.directory().path(), &error))
 }
 
 /// Creates a token in the spare slot. Other processes see the token only once it's complete.
 fn create(slot: &Slot, directory_slot: &DirectorySlot, header: Header, request: &Request) -> Result<()> {
     let settings = &directory_slot.settings;
-    let (directory, serial) = TokenDirectory::create(&settings.tokens, settings.config.umask)
-        .map_err(|error| write_error(&settings.tokens, &error))?;
+    let (directory, serial) = TokenDirectory::create(&settings.tokens_path, settings.config.umask)
+        .map_err(|error| print_write_error(&settings.tokens_path, &error))?;
     let header = Header { serial, ..header };
 
     if let Err(error) = populate(slot, settings, &directory, &header, request) {
+        // Removing the incomplete token is best effort. The caller needs the original error.
         let _ = fs::remove_dir_all(directory.path());
         return Err(error);
     }
 
+    // A fork must not copy the cell while it's being set. Setting succeeds, because a spare slot has no
+    // header.
     let _fork_guard = state::block_forks();
     let _ = directory_slot.header.set(header);
     Ok(())
@@ -173,23 +203,23 @@ fn populate(
     request: &Request,
 ) -> Result<()> {
     let daemon = TokenDaemon::new(directory.clone(), header.slot(), &settings.mode.command)
-        .map_err(|error| write_error(&settings.tokens, &error))?;
+        .map_err(|error| print_write_error(&settings.tokens_path, &error))?;
     let config = settings.mode.client_config(&daemon)?;
 
     // The request goes through a temporary client, so that the slot stays a spare slot if the request fails.
     // The client's connection also keeps the daemon running until the header is written.
     let client = Client::new(config.clone());
     client.send(request, SendOptions::default())?;
-    directory.write_header(header).map_err(|error| write_error(&settings.tokens, &error))?;
+    directory.write_header(header).map_err(|error| print_write_error(&settings.tokens_path, &error))?;
 
-    slot.connect(config)?;
+    slot.create_client(config)?;
     Ok(())
 }
 
-/// Sets and clears flags in the token's header. Writes the header only if the flags change.
-fn change_flags(daemon: &TokenDaemon, set: u64, clear: u64) -> io::Result<()> {
+/// Applies `edit` to the flags in the token's header. Writes the header only if the flags change.
+fn change_flags(daemon: &TokenDaemon, edit: impl FnOnce(u64) -> u64) -> io::Result<()> {
     let header = daemon.directory().header().map_err(io::Error::other)?.ok_or(io::ErrorKind::NotFound)?;
-    let flags = (header.flags | set) & !clear;
+    let flags = edit(header.flags);
     if flags == header.flags {
         return Ok(());
     }
@@ -202,7 +232,7 @@ fn token_daemon(slot: &Slot) -> Option<&TokenDaemon> {
 }
 
 /// Prints that a token can't be written, and returns that message as a `CKR_DEVICE_ERROR`.
-fn write_error(directory: &Path, error: &io::Error) -> Error {
+fn print_write_error(directory: &Path, error: &io::Error) -> Error {
     let message = format!("a token can't be written in {}: {error}", directory.display());
     print_once(&message);
     Error::new(ReturnCode::DEVICE_ERROR, message)

@@ -1,4 +1,6 @@
 //! Reports failed calls to the daemon, so that `strongroom trace errors` can list them.
+//!
+//! A report includes the *fault* that hit the call, if a fault plan has injected one.
 
 use std::sync::Arc;
 
@@ -15,21 +17,23 @@ impl WatchedCall<'_> {
     #[cold]
     pub(crate) fn report_failure(&mut self, error: &Error) {
         let function = self.call.function();
+        // If one of the call's requests has failed, the client has stored the details for this thread.
         let request_failure = Failure::take().unwrap_or(Failure::new(function.name(), error.code));
         let fault = self.clusters.iter().find_map(|(_, context)| context.fault);
 
+        let has_message = !error.message.is_empty();
+        let is_expected = error.code.is_expected(has_message) && request_failure.fault.is_none();
         // Applications try `C_GetInterface` from the newest version down, so its errors are expected too.
-        let is_expected =
-            error.code.is_expected(!error.message.is_empty()) && request_failure.fault.is_none();
         if is_expected || function == Function::C_GetInterface {
             return;
         }
 
-        let clients = self.concerned_clients();
+        let clients = self.find_concerned_clients();
 
-        // A call without a valid session fails before it uses its pointers, so they must not be read here.
+        // Without a valid session, neither the mechanism nor the key is read. Such a call fails before it
+        // uses its pointers, so they may be invalid. And once a session is lost, the application's key handle
+        // may refer to another key.
         let (mechanism, key) = if self.session.is_some() { self.mechanism_and_key() } else { (None, None) };
-        // The key is reported only for a valid session: a lost session's handle may now refer to another key.
         let key = self
             .session
             .as_ref()
@@ -50,7 +54,7 @@ impl WatchedCall<'_> {
     }
 
     /// Returns a more precise error if a handle is invalid because a fault plan has changed the handles. The
-    /// node only knows that no object has the handle.
+    /// node can't report that cause, because it only knows that no object has the handle.
     fn explain_outdated_handle(&self, error: &Error) -> Option<Error> {
         if !matches!(error.code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::OBJECT_HANDLE_INVALID) {
             return None;
@@ -64,18 +68,20 @@ impl WatchedCall<'_> {
         Some(Error::new(error.code, HANDLES_CHANGED))
     }
 
-    /// Returns the clients of the call's slot. A call without a slot concerns the cluster whose fault hit the
-    /// call, or else all clusters.
-    fn concerned_clients(&mut self) -> Vec<Arc<Client>> {
+    /// Returns the clients of the clusters to report to: the cluster whose fault hit the call, or else the
+    /// cluster of the call's slot, or else all clusters. Stores the call's session and slot if it has to look
+    /// them up.
+    fn find_concerned_clients(&mut self) -> Vec<Arc<Client>> {
         if let Some((client, _)) = self.clusters.iter().find(|(_, context)| context.fault.is_some()) {
             return vec![client.clone()];
         }
 
         let Ok(module) = state::module() else { return Vec::new() };
         if self.slot.is_none() {
-            self.find_session_and_slot(&module);
+            self.resolve_session_and_slot(&module);
         }
 
+        // A session that a fault plan has closed is no longer valid, but its slot is still known.
         let lost_session = self.call.session().and_then(|handle| module.lost_session(widen(handle)));
         let slots = match self.slot.as_ref().or(lost_session.map(|(slot, _)| slot)) {
             Some(slot) => std::slice::from_ref(slot),

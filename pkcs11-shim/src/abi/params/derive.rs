@@ -1,15 +1,22 @@
 //! Parses the parameters of HKDF, Diffie-Hellman, and the simple key derivations such as concatenation.
 
+use std::ops::RangeInclusive;
+
 use cryptoki_sys::*;
 use strongroom_model::algorithm_sizes::MAX_DH_NUMBER;
 use strongroom_model::{AgreementKdf, Blob, Handle, Hash, Hkdf, MechanismType, Params, Prf, Result, Salt};
 
-use super::{MAX_DERIVATION_INPUT, MAX_LABEL, Parameter, copy_bytes};
+use super::{MAX_KDF_INPUT_LEN, MAX_LABEL_LEN, Parameter, copy_bytes};
 use crate::abi::widen;
 
+/// The valid lengths of the seed of generated DSA domain parameters, in bytes.
+const SEED_LENS: RangeInclusive<u8> = 20..=64;
+
+/// In these methods, `self` is the mechanism's raw parameter. The text that they pass to `invalid` completes
+/// the error message "the mechanism ...".
 impl Parameter {
-    /// Reads `CK_HKDF_PARAMS` (PKCS#11 3.2, section 6.62). The salt is read only for the extract step, and
-    /// the info only for the expand step.
+    /// Reads `CK_HKDF_PARAMS` (PKCS#11 3.2, section 6.62). The salt is read only if the extract step is
+    /// requested, and the info only if the expand step is.
     ///
     /// # Safety
     ///
@@ -29,7 +36,7 @@ impl Parameter {
             CKF_HKDF_SALT_NULL => Salt::None,
             CKF_HKDF_SALT_DATA => {
                 // SAFETY: The caller guarantees that `pSalt` is null or readable for `ulSaltLen` bytes.
-                Salt::Data(unsafe { copy_bytes(ck.pSalt, ck.ulSaltLen, MAX_DERIVATION_INPUT)? })
+                Salt::Data(unsafe { copy_bytes(ck.pSalt, ck.ulSaltLen, MAX_KDF_INPUT_LEN)? })
             }
             CKF_HKDF_SALT_KEY => Salt::Key(Handle(widen(ck.hSaltKey))),
             _ => return Err(self.invalid("takes a salt that is absent, data or a key")),
@@ -37,7 +44,7 @@ impl Parameter {
 
         let info = if expand {
             // SAFETY: The caller guarantees that `pInfo` is null or readable for `ulInfoLen` bytes.
-            unsafe { copy_bytes(ck.pInfo, ck.ulInfoLen, MAX_DERIVATION_INPUT)? }
+            unsafe { copy_bytes(ck.pInfo, ck.ulInfoLen, MAX_KDF_INPUT_LEN)? }
         } else {
             Blob::new()
         };
@@ -53,7 +60,7 @@ impl Parameter {
         // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_KEY_DERIVATION_STRING_DATA = unsafe { self.structure()? };
         // SAFETY: The caller guarantees that `pData` is null or readable for `ulLen` bytes.
-        let data = unsafe { copy_bytes(ck.pData, ck.ulLen, MAX_DERIVATION_INPUT)? };
+        let data = unsafe { copy_bytes(ck.pData, ck.ulLen, MAX_KDF_INPUT_LEN)? };
         Ok(Params::Data(data))
     }
 
@@ -83,7 +90,7 @@ impl Parameter {
 
         // SAFETY: `data` and `len` are the structure's `pData` and `length`, which the caller guarantees to
         // be null or readable.
-        let data = unsafe { copy_bytes(data, len, MAX_DERIVATION_INPUT)? };
+        let data = unsafe { copy_bytes(data, len, MAX_KDF_INPUT_LEN)? };
         Ok(Params::IvAndData { iv, data })
     }
 
@@ -133,12 +140,13 @@ impl Parameter {
         let ck: CK_X9_42_DH1_DERIVE_PARAMS = unsafe { self.structure()? };
         let kdf = match ck.kdf {
             CKD_SHA1_KDF_ASN1 => Some(AgreementKdf::X942Asn1),
+            // X9.42's concatenation KDF is the same function as the KDF of X9.63.
             CKD_SHA1_KDF_CONCATENATE => Some(AgreementKdf::X963(Hash::Sha1)),
             kdf => self.agreement_kdf(kdf)?,
         };
 
         // SAFETY: The caller guarantees that `pOtherInfo` is null or readable for `ulOtherInfoLen` bytes.
-        let shared = unsafe { copy_bytes(ck.pOtherInfo, ck.ulOtherInfoLen, MAX_LABEL)? };
+        let shared = unsafe { copy_bytes(ck.pOtherInfo, ck.ulOtherInfoLen, MAX_LABEL_LEN)? };
         // SAFETY: The caller guarantees that `pPublicData` is null or readable for `ulPublicDataLen` bytes.
         let public = unsafe { copy_bytes(ck.pPublicData, ck.ulPublicDataLen, MAX_DH_NUMBER)? };
 
@@ -161,7 +169,9 @@ impl Parameter {
         // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_DSA_PARAMETER_GEN_PARAM = unsafe { self.structure()? };
         match u8::try_from(ck.ulSeedLen) {
-            Ok(len @ 20..=64) => Ok(Params::ParameterSeed { hash: self.hash(ck.hash)?, len }),
+            Ok(len) if SEED_LENS.contains(&len) => {
+                Ok(Params::ParameterSeed { hash: self.hash(ck.hash)?, len })
+            }
             _ => Err(self.invalid("takes room for a seed of 20 to 64 bytes")),
         }
     }
@@ -186,8 +196,8 @@ impl Parameter {
         hash.map(Prf::Hmac).ok_or_else(|| self.invalid("takes an HMAC or AES-CMAC as its PRF"))
     }
 
-    /// Converts HKDF's `prfHashMechanism` to a hash. The standard specifies a digest mechanism there, and an
-    /// HMAC mechanism is accepted too, because Java's provider passes one.
+    /// Converts HKDF's `prfHashMechanism` to a hash. The standard specifies a digest mechanism for that
+    /// field. An HMAC mechanism is accepted too, because Java's provider passes one.
     fn hkdf_hash(self, kind: CK_MECHANISM_TYPE) -> Result<Hash> {
         match Hash::from_hmac(MechanismType(widen(kind))) {
             Some(hash) => Ok(hash),

@@ -6,14 +6,16 @@ use cryptoki_sys::{
 use strongroom_model::algorithm_sizes::MAX_CONTEXT;
 use strongroom_model::{Params, Result};
 
-use super::{MAX_LABEL, Parameter, copy_bytes};
+use super::{MAX_LABEL_LEN, Parameter, copy_bytes};
 
 /// The maximum length of a public point in bytes. A P-521 point in a DER OCTET STRING needs 136.
-const MAX_POINT: usize = 1024;
+const MAX_POINT_LEN: usize = 1024;
 
+/// In these methods, `self` is the mechanism's raw parameter. The text that they pass to `invalid` completes
+/// the error message "the mechanism ...".
 impl Parameter {
     /// Reads `CK_EDDSA_PARAMS` (PKCS#11 3.2, section 6.3.14). Omitting the parameters selects pure EdDSA.
-    /// Like other PKCS#11 modules, this module also accepts that for Ed448.
+    /// Like other PKCS#11 modules, this module allows omitting them for Ed448 as well as for Ed25519.
     ///
     /// # Safety
     ///
@@ -47,9 +49,9 @@ impl Parameter {
         let kdf = self.agreement_kdf(ck.kdf)?;
 
         // SAFETY: The caller guarantees that `pSharedData` is null or readable for `ulSharedDataLen` bytes.
-        let shared = unsafe { copy_bytes(ck.pSharedData, ck.ulSharedDataLen, MAX_LABEL)? };
+        let shared = unsafe { copy_bytes(ck.pSharedData, ck.ulSharedDataLen, MAX_LABEL_LEN)? };
         // SAFETY: The caller guarantees that `pPublicData` is null or readable for `ulPublicDataLen` bytes.
-        let public = unsafe { copy_bytes(ck.pPublicData, ck.ulPublicDataLen, MAX_POINT)? };
+        let public = unsafe { copy_bytes(ck.pPublicData, ck.ulPublicDataLen, MAX_POINT_LEN)? };
 
         if kdf.is_none() && !shared.is_empty() {
             return Err(self.invalid("takes no shared data with CKD_NULL"));
@@ -71,7 +73,7 @@ impl Parameter {
         let kdf = self.agreement_kdf(ck.kdf)?;
 
         // SAFETY: The caller guarantees that `pSharedData` is null or readable for `ulSharedDataLen` bytes.
-        let shared = unsafe { copy_bytes(ck.pSharedData, ck.ulSharedDataLen, MAX_LABEL)? };
+        let shared = unsafe { copy_bytes(ck.pSharedData, ck.ulSharedDataLen, MAX_LABEL_LEN)? };
         if kdf.is_none() && !shared.is_empty() {
             return Err(self.invalid("takes no shared data with CKD_NULL"));
         }

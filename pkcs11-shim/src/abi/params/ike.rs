@@ -3,9 +3,11 @@
 use cryptoki_sys::*;
 use strongroom_model::{Blob, Handle, Ike, Params, Result};
 
-use super::{MAX_DERIVATION_INPUT, Parameter, copy_bytes};
+use super::{MAX_KDF_INPUT_LEN, Parameter, copy_bytes};
 use crate::abi::widen;
 
+/// In these methods, `self` is the mechanism's raw parameter. The text that they pass to `invalid` completes
+/// the error message "the mechanism ...".
 impl Parameter {
     /// Reads `CK_IKE2_PRF_PLUS_DERIVE_PARAMS`.
     ///
@@ -17,7 +19,7 @@ impl Parameter {
         let ck: CK_IKE2_PRF_PLUS_DERIVE_PARAMS = unsafe { self.structure()? };
         let prf = self.prf(ck.prfMechanism)?;
         // SAFETY: The caller guarantees that `pSeedData` is null or readable for `ulSeedDataLen` bytes.
-        let seed = unsafe { copy_bytes(ck.pSeedData, ck.ulSeedDataLen, MAX_DERIVATION_INPUT)? };
+        let seed = unsafe { copy_bytes(ck.pSeedData, ck.ulSeedDataLen, MAX_KDF_INPUT_LEN)? };
 
         Ok(Params::Ike(Ike::PrfPlus { prf, seed_key: optional_key(ck.bHasSeedKey, ck.hSeedKey), seed }))
     }
@@ -33,9 +35,9 @@ impl Parameter {
         let prf = self.prf(ck.prfMechanism)?;
 
         // SAFETY: The caller guarantees that `pNi` is null or readable for `ulNiLen` bytes.
-        let initiator_nonce = unsafe { copy_bytes(ck.pNi, ck.ulNiLen, MAX_DERIVATION_INPUT)? };
+        let initiator_nonce = unsafe { copy_bytes(ck.pNi, ck.ulNiLen, MAX_KDF_INPUT_LEN)? };
         // SAFETY: The caller guarantees that `pNr` is null or readable for `ulNrLen` bytes.
-        let responder_nonce = unsafe { copy_bytes(ck.pNr, ck.ulNrLen, MAX_DERIVATION_INPUT)? };
+        let responder_nonce = unsafe { copy_bytes(ck.pNr, ck.ulNrLen, MAX_KDF_INPUT_LEN)? };
 
         Ok(Params::Ike(Ike::Prf {
             prf,
@@ -56,9 +58,9 @@ impl Parameter {
         let prf = self.prf(ck.prfMechanism)?;
 
         // SAFETY: The caller guarantees that `pCKYi` is null or readable for `ulCKYiLen` bytes.
-        let initiator_cookie = unsafe { copy_bytes(ck.pCKYi, ck.ulCKYiLen, MAX_DERIVATION_INPUT)? };
+        let initiator_cookie = unsafe { copy_bytes(ck.pCKYi, ck.ulCKYiLen, MAX_KDF_INPUT_LEN)? };
         // SAFETY: The caller guarantees that `pCKYr` is null or readable for `ulCKYrLen` bytes.
-        let responder_cookie = unsafe { copy_bytes(ck.pCKYr, ck.ulCKYrLen, MAX_DERIVATION_INPUT)? };
+        let responder_cookie = unsafe { copy_bytes(ck.pCKYr, ck.ulCKYrLen, MAX_KDF_INPUT_LEN)? };
 
         Ok(Params::Ike(Ike::Ike1Prf {
             prf,
@@ -79,13 +81,13 @@ impl Parameter {
         let ck: CK_IKE1_EXTENDED_DERIVE_PARAMS = unsafe { self.structure()? };
         let prf = self.prf(ck.prfMechanism)?;
         // SAFETY: The caller guarantees that `pExtraData` is null or readable for `ulExtraDataLen` bytes.
-        let extra = unsafe { copy_bytes(ck.pExtraData, ck.ulExtraDataLen, MAX_DERIVATION_INPUT)? };
+        let extra = unsafe { copy_bytes(ck.pExtraData, ck.ulExtraDataLen, MAX_KDF_INPUT_LEN)? };
 
         Ok(Params::Ike(Ike::Ike1Extended { prf, gxy: optional_key(ck.bHasKeygxy, ck.hKeygxy), extra }))
     }
 }
 
-/// Converts a key handle that is only meaningful if the structure's flag for it is set.
+/// Returns a key handle from a structure, or `None` if the flag that goes with the handle is false.
 fn optional_key(is_present: CK_BBOOL, handle: CK_OBJECT_HANDLE) -> Option<Handle> {
     if is_present == CK_FALSE { None } else { Some(Handle(widen(handle))) }
 }

@@ -7,7 +7,7 @@
 use cryptoki_sys::*;
 use strongroom_model::{Blob, Handle, Kbkdf, KbkdfField, NumberFormat, Params, Result, limits};
 
-use super::{MAX_DERIVATION_INPUT, Parameter, copy_bytes};
+use super::{MAX_KDF_INPUT_LEN, Parameter, copy_bytes};
 use crate::abi::template::Template;
 use crate::abi::widen;
 
@@ -30,9 +30,10 @@ struct VendorLengthFormat {
 
 /// AWS CloudHSM's types of PRF input fields.
 ///
-/// An application either lists iteration variables, lengths and byte arrays, which are used in the given
-/// order, or it passes a counter format, a label, a context and a length format, which have a
-/// [`FixedPosition`].
+/// An application describes the PRF's input in one of two ways:
+///
+/// - It lists iteration variables, lengths and byte arrays, which are used in the given order.
+/// - It passes a counter format, a label, a context and a length format. Each has a [`FixedPosition`].
 mod vendor {
     use cryptoki_sys::CK_ULONG;
 
@@ -46,7 +47,15 @@ mod vendor {
     pub(super) const SP800_108_BYTE_ARRAY: CK_ULONG = 8;
 }
 
-/// The order in which AWS CloudHSM arranges the PRF's input if the application passes its parts by role.
+/// The modes of iteration in NIST SP 800-108.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum KbkdfMode {
+    Counter,
+    Feedback,
+    DoublePipeline,
+}
+
+/// A field's position in the PRF's input, if the application leaves the order to AWS CloudHSM.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum FixedPosition {
     Counter,
@@ -57,6 +66,8 @@ enum FixedPosition {
     Length,
 }
 
+/// In these methods, `self` is the mechanism's raw parameter. The text that they pass to `invalid` completes
+/// the error message "the mechanism ...".
 impl Parameter {
     /// Reads `CK_SP800_108_KDF_PARAMS`, for the counter mode or the double pipeline mode.
     ///
@@ -64,12 +75,12 @@ impl Parameter {
     ///
     /// The parameter, its two arrays, and the values and templates that their entries point to must each be
     /// null or readable for their length.
-    pub(super) unsafe fn kbkdf(self, is_counter_mode: bool) -> Result<Params> {
+    pub(super) unsafe fn kbkdf(self, mode: KbkdfMode) -> Result<Params> {
         // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_SP800_108_KDF_PARAMS = unsafe { self.structure()? };
         // SAFETY: The caller guarantees that the arrays in `ck`, and what their entries point to, are
         // readable.
-        unsafe { self.kbkdf_inputs(ck, is_counter_mode, Blob::new()) }
+        unsafe { self.kbkdf_inputs(ck, mode, Blob::new()) }
     }
 
     /// Reads `CK_SP800_108_FEEDBACK_KDF_PARAMS`, which adds an IV to the structure of the other modes.
@@ -82,7 +93,7 @@ impl Parameter {
         // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_SP800_108_FEEDBACK_KDF_PARAMS = unsafe { self.structure()? };
         // SAFETY: The caller guarantees that `pIV` is null or readable for `ulIVLen` bytes.
-        let iv = unsafe { copy_bytes(ck.pIV, ck.ulIVLen, MAX_DERIVATION_INPUT)? };
+        let iv = unsafe { copy_bytes(ck.pIV, ck.ulIVLen, MAX_KDF_INPUT_LEN)? };
 
         let common = CK_SP800_108_KDF_PARAMS {
             prfType: ck.prfType,
@@ -93,21 +104,16 @@ impl Parameter {
         };
         // SAFETY: `common` has the arrays of `ck`. The caller guarantees that they, and what their entries
         // point to, are readable.
-        unsafe { self.kbkdf_inputs(common, false, iv) }
+        unsafe { self.kbkdf_inputs(common, KbkdfMode::Feedback, iv) }
     }
 
-    /// Reads what all three modes have: the PRF, its input fields, and the templates of additional keys.
+    /// Reads what all three modes share: the PRF, its input fields, and the templates of additional keys.
     ///
     /// # Safety
     ///
     /// The two arrays in `ck`, and the values and templates that their entries point to, must each be null or
     /// readable for their length.
-    unsafe fn kbkdf_inputs(
-        self,
-        ck: CK_SP800_108_KDF_PARAMS,
-        is_counter_mode: bool,
-        iv: Blob,
-    ) -> Result<Params> {
+    unsafe fn kbkdf_inputs(self, ck: CK_SP800_108_KDF_PARAMS, mode: KbkdfMode, iv: Blob) -> Result<Params> {
         // SAFETY: The caller guarantees that `pDataParams` is null or has `ulNumberOfDataParams` readable
         // entries.
         let raw_fields =
@@ -122,7 +128,7 @@ impl Parameter {
         for field in raw_fields {
             // SAFETY: The caller guarantees that each field's `pValue` is null or readable for `ulValueLen`
             // bytes.
-            fields.push(unsafe { self.prf_field(field, is_counter_mode)? });
+            fields.push(unsafe { self.prf_field(field, mode)? });
         }
 
         let mut templates = Vec::new();
@@ -141,12 +147,12 @@ impl Parameter {
     /// # Safety
     ///
     /// `field.pValue` must be null or readable for `field.ulValueLen` bytes.
-    unsafe fn prf_field(self, field: CK_PRF_DATA_PARAM, is_counter_mode: bool) -> Result<KbkdfField> {
+    unsafe fn prf_field(self, field: CK_PRF_DATA_PARAM, mode: KbkdfMode) -> Result<KbkdfField> {
         let value = self.field_value(field);
         let counter_type =
-            if is_counter_mode { CK_SP800_108_ITERATION_VARIABLE } else { CK_SP800_108_COUNTER };
+            if mode == KbkdfMode::Counter { CK_SP800_108_ITERATION_VARIABLE } else { CK_SP800_108_COUNTER };
 
-        // The structure is packed on Windows, so the guard below can't borrow `field.type_` itself.
+        // The structure is packed on Windows, where a match guard can't borrow its fields. So copy the type.
         let field_type = field.type_;
         match field_type {
             kind if kind == counter_type => {
@@ -165,7 +171,7 @@ impl Parameter {
             }
             CK_SP800_108_BYTE_ARRAY => {
                 // SAFETY: The caller guarantees that the field's value is null or readable for its length.
-                let data = unsafe { copy_bytes(value.pointer, value.len, MAX_DERIVATION_INPUT)? };
+                let data = unsafe { copy_bytes(value.pointer, value.len, MAX_KDF_INPUT_LEN)? };
                 Ok(KbkdfField::Bytes(data))
             }
             CK_SP800_108_KEY_HANDLE => {
@@ -210,8 +216,8 @@ impl Parameter {
         Ok(Params::Kbkdf(Kbkdf { prf: self.prf(ck.prf)?, fields, iv: Blob::new(), further: Vec::new() }))
     }
 
-    /// Reads one PRF input field of AWS CloudHSM's mechanism, and returns it with its position in the fixed
-    /// order.
+    /// Reads one PRF input field of AWS CloudHSM's mechanism. Also returns the field's position, which the
+    /// caller ignores unless `has_fixed_order` is true.
     ///
     /// # Safety
     ///
@@ -229,7 +235,7 @@ impl Parameter {
                 if !matches!(bits, 16 | 32) {
                     return Err(self.invalid("takes a counter of 16 or 32 bits"));
                 }
-                Ok((FixedPosition::Counter, KbkdfField::Counter(self.number_format(CK_FALSE, bits)?)))
+                Ok((FixedPosition::Counter, KbkdfField::Counter(self.big_endian_format(bits)?)))
             }
             vendor::DKM_LENGTH | vendor::DKM_FORMAT => {
                 // SAFETY: The caller guarantees that the field's value is null or readable for its length.
@@ -237,7 +243,7 @@ impl Parameter {
                 if !matches!(ck.bits, 8 | 16 | 32 | 64) || self.is_sum_of_segments(ck.method)? {
                     return Err(self.invalid("takes the sum of keys as length, of 8, 16, 32 or 64 bits"));
                 }
-                let format = self.number_format(CK_FALSE, ck.bits)?;
+                let format = self.big_endian_format(ck.bits)?;
                 Ok((FixedPosition::Length, KbkdfField::Length { of_segments: false, format }))
             }
             vendor::BYTE_ARRAY | vendor::SP800_108_BYTE_ARRAY if has_fixed_order => {
@@ -245,7 +251,7 @@ impl Parameter {
             }
             vendor::BYTE_ARRAY | vendor::SP800_108_BYTE_ARRAY | vendor::PRF_LABEL | vendor::PRF_CONTEXT => {
                 // SAFETY: The caller guarantees that the field's value is null or readable for its length.
-                let data = unsafe { copy_bytes(value.pointer, value.len, MAX_DERIVATION_INPUT)? };
+                let data = unsafe { copy_bytes(value.pointer, value.len, MAX_KDF_INPUT_LEN)? };
                 let is_context = field.type_ == vendor::PRF_CONTEXT;
                 let position = if is_context { FixedPosition::Context } else { FixedPosition::Label };
                 Ok((position, KbkdfField::Bytes(data)))
@@ -267,6 +273,10 @@ impl Parameter {
             }
             _ => Err(self.invalid("takes numbers of 8 to 64 bits, in steps of 8")),
         }
+    }
+
+    fn big_endian_format(self, bits: CK_ULONG) -> Result<NumberFormat> {
+        self.number_format(CK_FALSE, bits)
     }
 
     /// Returns whether the length field counts all segments that the PRF outputs, rather than only the keys.

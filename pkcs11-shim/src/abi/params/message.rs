@@ -10,13 +10,17 @@ use cryptoki_sys::{
 use strongroom_model::algorithm_sizes::{MAX_IV, POLY1305_TAG};
 use strongroom_model::{Blob, Error, MechanismType, Params, Result, ReturnCode};
 
-use super::MAX_AAD;
+use super::MAX_AAD_LEN;
 use super::symmetric::{CCM_NONCE_LENS, ccm_mac_len, chacha20_poly1305_nonce_len};
 use crate::abi::{IS_NARROW, InBytes, OutBuffer, ParamBlock, narrow, to_usize, widen};
 
-/// The largest `ivGenerator` that is treated as a generator function. A larger value is a misplaced pointer,
-/// or the lower half of a pointer if `CK_ULONG` has 32 bits.
+/// The largest `ivGenerator` that is treated as a generator function. A larger value is a pointer from
+/// another structure, or the lower half of such a pointer if `CK_ULONG` has 32 bits.
 const MAX_GENERATOR: u64 = if IS_NARROW { 0xffff } else { 0xffff_ffff };
+
+/// The placeholder for a message's length where the length is unused. Only AES-CCM needs the length in
+/// advance, and not for wrapping or unwrapping a key.
+pub(crate) const UNDECLARED_LEN: u64 = 0;
 
 /// An authenticated cipher that supports the message-based functions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +57,8 @@ pub(crate) struct MessageParams {
     pub(crate) fixed_bits: u64,
     /// The source of the nonce's remaining bits.
     pub(crate) generator: Generator,
-    /// The buffer for the tag. It's empty for `C_WrapKey` and `C_UnwrapKey`, where the tag follows the key.
+    /// The buffer for the tag. It's empty for `C_WrapKey` and `C_UnwrapKey`, whose tag is appended to the
+    /// wrapped key.
     tag: OutBuffer,
     tag_len: usize,
     /// The total length of the message, which AES-CCM must know before the first part.
@@ -114,7 +119,8 @@ impl MessageParams {
         let ck: CK_GCM_MESSAGE_PARAMS = unsafe { block.structure() }.ok_or_else(wrong_structure)?;
 
         // An application may pass `CK_GCM_PARAMS` by mistake, which has the same size. That structure has a
-        // pointer in place of `ivGenerator`, and a length in place of `pTag`, which must not be dereferenced.
+        // length in place of `pTag`, so dereferencing `pTag` would crash. It also has a pointer in place of
+        // `ivGenerator`, by which this check detects the mistake.
         if widen(ck.ivGenerator) > MAX_GENERATOR {
             return Err(invalid_params("takes CK_GCM_MESSAGE_PARAMS, not CK_GCM_PARAMS"));
         }
@@ -127,7 +133,7 @@ impl MessageParams {
         let tag = unsafe { OutBuffer::new(ck.pTag, ck.ulTagBits / 8) };
 
         let nonce = NonceFields { buffer, fixed_bits: ck.ulIvFixedBits, generator: ck.ivGenerator };
-        Self::gcm(nonce, ck.ulTagBits, tag)
+        Self::new_gcm(nonce, ck.ulTagBits, tag)
     }
 
     fn read_ccm(block: ParamBlock) -> Result<Self> {
@@ -141,7 +147,7 @@ impl MessageParams {
         let tag = unsafe { OutBuffer::new(ck.pMAC, ck.ulMACLen) };
 
         let nonce = NonceFields { buffer, fixed_bits: ck.ulNonceFixedBits, generator: ck.nonceGenerator };
-        Self::ccm(nonce, ck.ulMACLen, tag, widen(ck.ulDataLen))
+        Self::new_ccm(nonce, ck.ulMACLen, tag, widen(ck.ulDataLen))
     }
 
     fn read_chacha20_poly1305(block: ParamBlock) -> Result<Self> {
@@ -158,7 +164,7 @@ impl MessageParams {
         let tag = unsafe { OutBuffer::new(ck.pTag, narrow(POLY1305_TAG)?) };
 
         let nonce = NonceFields { buffer, fixed_bits: 0, generator: CKG_NO_GENERATE };
-        Self::new(Aead::ChaCha20Poly1305, nonce, tag, POLY1305_TAG, 0)
+        Self::new(Aead::ChaCha20Poly1305, nonce, tag, POLY1305_TAG, UNDECLARED_LEN)
     }
 
     fn read_gcm_wrap(block: ParamBlock) -> Result<Option<(Self, Blob)>> {
@@ -171,7 +177,7 @@ impl MessageParams {
         let associated = unsafe { InBytes::new(ck.pAAD, ck.ulAADLen) };
 
         let nonce = NonceFields { buffer, fixed_bits: ck.ulIvFixedBits, generator: ck.ivGenerator };
-        let params = Self::gcm(nonce, ck.ulTagBits, OutBuffer::EMPTY)?;
+        let params = Self::new_gcm(nonce, ck.ulTagBits, OutBuffer::EMPTY)?;
         Ok(Some((params, copy_associated_data(associated)?)))
     }
 
@@ -185,28 +191,28 @@ impl MessageParams {
         let associated = unsafe { InBytes::new(ck.pAAD, ck.ulAADLen) };
 
         let nonce = NonceFields { buffer, fixed_bits: ck.ulNonceFixedBits, generator: ck.nonceGenerator };
-        let params = Self::ccm(nonce, ck.ulMACLen, OutBuffer::EMPTY, 0)?;
+        let params = Self::new_ccm(nonce, ck.ulMACLen, OutBuffer::EMPTY, UNDECLARED_LEN)?;
         Ok(Some((params, copy_associated_data(associated)?)))
     }
 
-    /// Validates the lengths of the tag and the IV for AES-GCM.
-    fn gcm(nonce: NonceFields, tag_bits: CK_ULONG, tag: OutBuffer) -> Result<Self> {
+    /// Creates the parameters for AES-GCM, after validating the lengths of the tag and the IV.
+    fn new_gcm(nonce: NonceFields, tag_bits: CK_ULONG, tag: OutBuffer) -> Result<Self> {
         if !(8..=128).contains(&tag_bits) || !tag_bits.is_multiple_of(8) {
             return Err(invalid_params("takes a tag of 8 to 128 bits, in steps of 8"));
         }
-        if !(1..=MAX_IV).contains(&nonce.buffer.len().unwrap_or(0)) {
+        if !nonce.buffer.checked_len().is_ok_and(|len| (1..=MAX_IV).contains(&len)) {
             return Err(invalid_params("takes an initialization vector of 1 to 1,024 bytes"));
         }
 
-        Self::new(Aead::Gcm, nonce, tag, to_usize(tag_bits) / 8, 0)
+        Self::new(Aead::Gcm, nonce, tag, to_usize(tag_bits) / 8, UNDECLARED_LEN)
     }
 
-    /// Validates the lengths of the MAC and the nonce for AES-CCM.
-    fn ccm(nonce: NonceFields, mac_len: CK_ULONG, tag: OutBuffer, declared_len: u64) -> Result<Self> {
+    /// Creates the parameters for AES-CCM, after validating the lengths of the MAC and the nonce.
+    fn new_ccm(nonce: NonceFields, mac_len: CK_ULONG, tag: OutBuffer, declared_len: u64) -> Result<Self> {
         let Some(mac_len) = ccm_mac_len(mac_len) else {
             return Err(invalid_params("takes a MAC of 4 to 16 bytes, in steps of 2"));
         };
-        if !CCM_NONCE_LENS.contains(&nonce.buffer.len().unwrap_or(0)) {
+        if !nonce.buffer.checked_len().is_ok_and(|len| CCM_NONCE_LENS.contains(&len)) {
             return Err(invalid_params("takes a nonce of 7 to 13 bytes"));
         }
 
@@ -221,7 +227,7 @@ impl MessageParams {
         tag_len: usize,
         declared_len: u64,
     ) -> Result<Self> {
-        if nonce.buffer.len().is_err() || tag.len().is_err() {
+        if nonce.buffer.checked_len().is_err() || tag.checked_len().is_err() {
             return Err(invalid_params("takes pointers to nonce and tag, not NULL"));
         }
 
@@ -255,7 +261,8 @@ impl MessageParams {
 
     /// Returns the nonce's length in bytes.
     pub(crate) fn nonce_len(&self) -> usize {
-        self.nonce.len().unwrap_or(0)
+        // The constructor has validated the buffer, so the fallback is never used.
+        self.nonce.checked_len().unwrap_or(0)
     }
 
     /// Returns the total length of a multi-part message, as the application has declared it for AES-CCM.
@@ -289,17 +296,17 @@ impl MessageParams {
         if self.generator == Generator::Application {
             return Ok(());
         }
-        self.nonce.put(0, nonce)
+        self.nonce.put_at(0, nonce)
     }
 
     /// Writes the tag to the application's buffer.
     pub(crate) fn put_tag(&self, tag: &[u8]) -> Result<()> {
-        self.tag.put(0, tag)
+        self.tag.put_at(0, tag)
     }
 
-    /// Converts these parameters to the mechanism's regular parameters, which nodes expect. `len` is the
-    /// message's length without the tag.
-    pub(crate) fn to_params(self, nonce: Blob, associated: &[u8], len: u64) -> Params {
+    /// Converts these parameters to those of a regular operation, such as `CK_GCM_PARAMS`, which is the form
+    /// that requests to a node use. `len` is the message's length without the tag.
+    pub(crate) fn to_regular_params(self, nonce: Blob, associated: &[u8], len: u64) -> Params {
         let aad = Blob::from(associated);
         // The cast is lossless, because the constructors allow tags of at most 16 bytes.
         let tag_len = self.tag_len as u8;
@@ -325,7 +332,7 @@ impl Generator {
 }
 
 fn copy_associated_data(associated: InBytes<'_>) -> Result<Blob> {
-    match associated.bytes_at_most(MAX_AAD) {
+    match associated.bytes_at_most(MAX_AAD_LEN) {
         Ok(bytes) => Ok(Blob::from(bytes)),
         Err(_) => Err(invalid_params("takes a pointer to the additional data, not NULL")),
     }

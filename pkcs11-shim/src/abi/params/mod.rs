@@ -3,12 +3,12 @@
 //! The mechanism's [`Algorithm`] in the mechanism table determines which structure it takes. Everything is
 //! copied, because applications free their parameters once the `Init` function has returned.
 //!
-//! The standard's structures are packed on Windows. The structures that this module declares itself are
-//! packed on every system, which makes no difference elsewhere, because there all their fields have the same
-//! size.
+//! The standard's structures are packed on Windows only. The structures that these parsers declare themselves
+//! are packed on every system. Outside Windows, all their fields have the same size, so packing doesn't
+//! change their layout.
 //!
-//! A [`Handle`](strongroom_model::Handle) in the result is still the application's handle. `C_DeriveKey`
-//! translates it.
+//! A key [`Handle`](strongroom_model::Handle) in the parameters is copied as the application passed it.
+//! `C_DeriveKey` must still translate it to the cluster's handle.
 
 mod derive;
 mod ec;
@@ -30,17 +30,18 @@ use strongroom_model::{
     leniency,
 };
 
+use self::kbkdf::KbkdfMode;
 use crate::abi::{InBytes, InPtr, to_usize, widen};
 
 pub(crate) use outputs::ParamOutputs;
 pub(super) use symmetric::{gcm_iv, gcm_iv_buffer};
 
 /// The maximum length of additional authenticated data, in bytes.
-pub(crate) const MAX_AAD: usize = 4 * 1024 * 1024;
+pub(crate) const MAX_AAD_LEN: usize = 4 * 1024 * 1024;
 /// The maximum length of an OAEP label or of a key agreement's shared data, in bytes.
-const MAX_LABEL: usize = 64 * 1024;
+const MAX_LABEL_LEN: usize = 64 * 1024;
 /// The maximum length of one input of a key derivation, such as a salt or a seed, in bytes.
-const MAX_DERIVATION_INPUT: usize = 64 * 1024;
+const MAX_KDF_INPUT_LEN: usize = 64 * 1024;
 
 /// A validated mechanism with its parameters, and its row in the mechanism table.
 #[derive(Clone, Debug)]
@@ -51,8 +52,8 @@ pub(crate) struct ParsedMechanism {
 
 /// Validates a mechanism and copies its parameters.
 ///
-/// If the called function `verifies` a signature, the parameters that only affect signing are ignored
-/// (PKCS#11 3.2, sections 6.67 and 6.69).
+/// `verifies` is true if the called function verifies a signature. The parameters that only affect signing
+/// are then ignored (PKCS#11 3.2, sections 6.67 and 6.69).
 ///
 /// # Errors
 ///
@@ -73,8 +74,8 @@ pub(super) unsafe fn parse(ck: CK_MECHANISM, verifies: bool) -> Result<ParsedMec
     // the structure that PKCS#11 specifies for the mechanism's algorithm.
     let params = unsafe {
         match spec.algorithm {
-            // Digests take no parameters. Some applications leave these fields uninitialized, so they're
-            // ignored.
+            // Digests take no parameters. Some applications leave `pParameter` and its length uninitialized,
+            // so neither is checked.
             Algorithm::Digest => Params::None,
             Algorithm::RsaPss => parameter.pss(spec.hash)?,
             Algorithm::RsaOaep => parameter.oaep()?,
@@ -91,8 +92,8 @@ pub(super) unsafe fn parse(ck: CK_MECHANISM, verifies: bool) -> Result<ParsedMec
             Algorithm::KbkdfCounter if kind == MechanismType::CLOUDHSM_SP800_108_COUNTER_KDF => {
                 parameter.vendor_kbkdf()?
             }
-            Algorithm::KbkdfCounter => parameter.kbkdf(true)?,
-            Algorithm::KbkdfDoublePipeline => parameter.kbkdf(false)?,
+            Algorithm::KbkdfCounter => parameter.kbkdf(KbkdfMode::Counter)?,
+            Algorithm::KbkdfDoublePipeline => parameter.kbkdf(KbkdfMode::DoublePipeline)?,
             Algorithm::KbkdfFeedback => parameter.kbkdf_feedback()?,
             Algorithm::DhDerive => parameter.dh_public_value()?,
             Algorithm::X942Derive => parameter.x942()?,
@@ -130,8 +131,7 @@ pub(super) unsafe fn parse(ck: CK_MECHANISM, verifies: bool) -> Result<ParsedMec
     Ok(ParsedMechanism { mechanism: Mechanism { kind, params }, spec })
 }
 
-/// A mechanism's `pParameter` and `ulParameterLen`. The files beside this one add a method for each
-/// structure.
+/// A mechanism's `pParameter` and `ulParameterLen`. The submodules add a parsing method for each structure.
 ///
 /// The parsing methods are `unsafe`, because they follow the pointers in the structure. Only [`parse`] knows
 /// which structure the application has passed, and therefore which method it may call.
@@ -149,8 +149,8 @@ impl Parameter {
     }
 
     /// Checks that there are no parameters. A non-null pointer with length 0, which some applications pass,
-    /// is accepted. SoftHSM mode ignores needless parameters altogether.
-    fn none(self) -> Result<Params> {
+    /// is accepted. Any parameters are accepted and ignored in SoftHSM mode, which enables `leniency`.
+    fn expect_none(self) -> Result<Params> {
         if self.len != 0 && !leniency::is_enabled() {
             return Err(self.invalid("takes no parameters"));
         }

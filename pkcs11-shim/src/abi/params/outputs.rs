@@ -16,8 +16,8 @@ pub(crate) enum ParamOutputs {
     AdditionalKeys(Vec<OutPtr<CK_OBJECT_HANDLE>>),
     /// The protocol version from a TLS premaster secret. The pointer may be null.
     Version(OutPtr<CK_VERSION>),
-    /// The IV that is derived from a password together with a key, or the seed of generated domain
-    /// parameters.
+    /// The IV that a password-based mechanism derives along with its key, or the seed of generated domain
+    /// parameters. The pointer for the IV may be null.
     IvOrSeed(OutPtr<u8>),
     /// The keys and IVs of a TLS connection.
     KeyMaterial(KeyMaterialOutput),
@@ -25,7 +25,7 @@ pub(crate) enum ParamOutputs {
     Data(OutBytes),
 }
 
-/// The application's `CK_SSL3_KEY_MAT_OUT`, and which of its handles the derivation fills in.
+/// The application's `CK_SSL3_KEY_MAT_OUT`, and which of its key handles the derivation fills in.
 pub(crate) struct KeyMaterialOutput {
     structure: OutPtr<CK_SSL3_KEY_MAT_OUT>,
     client_iv: *mut u8,
@@ -65,6 +65,7 @@ impl ParamOutputs {
                     let ck: CK_SP800_108_FEEDBACK_KDF_PARAMS = parameter.structure()?;
                     Self::additional_keys(parameter, ck.pAdditionalDerivedKeys, ck.ulAdditionalDerivedKeys)
                 }
+                // Of the PKCS#12 mechanisms, only those that derive a DES key also derive an IV.
                 Algorithm::Pkcs12Pbe
                     if matches!(parsed.spec.key_type, Some(KeyType::Des2 | KeyType::Des3)) =>
                 {
@@ -162,7 +163,7 @@ impl ParamOutputs {
 
     /// Sets the handles of all additional keys to `CK_INVALID_HANDLE` after an error (PKCS#11 3.2, section
     /// 6.42). A derivation creates either all of its keys or none.
-    pub(crate) fn invalidate(&self) -> Result<()> {
+    pub(crate) fn invalidate_additional_keys(&self) -> Result<()> {
         if let Self::AdditionalKeys(outputs) = self {
             for output in outputs {
                 output.put(CK_INVALID_HANDLE)?;
@@ -171,8 +172,8 @@ impl ParamOutputs {
         Ok(())
     }
 
-    /// Writes the outputs. `keys` are the created keys, except the key for the function's `phKey` argument.
-    /// `data` is the version, IV, seed or derived data from the node's response.
+    /// Writes the outputs. `keys` are the created keys, without the one that the function's `phKey` argument
+    /// receives. `data` is the version, IV, seed or derived data from the node's response.
     pub(crate) fn fill(&self, keys: &[CK_OBJECT_HANDLE], data: &[u8]) -> Result<()> {
         match self {
             Self::None => Ok(()),
@@ -192,12 +193,12 @@ impl ParamOutputs {
 }
 
 impl KeyMaterialOutput {
-    /// Writes the handles and the IVs. `keys` has the MAC keys and then the cipher keys, and `ivs` has both
-    /// IVs. In each pair, the client's value comes first.
+    /// Writes the handles and the IVs. `keys` lists the MAC keys and then the cipher keys, and `ivs` is both
+    /// IVs concatenated. In each pair, the client's value comes first.
     fn fill(&self, keys: &[CK_OBJECT_HANDLE], ivs: &[u8]) -> Result<()> {
         let mut keys = keys.iter().copied();
-        let [client_mac, server_mac] = take_key_pair(&mut keys, self.has_mac_keys);
-        let [client_key, server_key] = take_key_pair(&mut keys, self.has_cipher_keys);
+        let [client_mac, server_mac] = take_client_and_server(&mut keys, self.has_mac_keys);
+        let [client_key, server_key] = take_client_and_server(&mut keys, self.has_cipher_keys);
         self.structure.put(CK_SSL3_KEY_MAT_OUT {
             hClientMacSecret: client_mac,
             hServerMacSecret: server_mac,
@@ -220,9 +221,12 @@ impl KeyMaterialOutput {
     }
 }
 
-/// Takes the client's and the server's handle from `keys` if the pair `exists`, or else returns invalid
-/// handles.
-fn take_key_pair(keys: &mut impl Iterator<Item = CK_OBJECT_HANDLE>, exists: bool) -> [CK_OBJECT_HANDLE; 2] {
+/// Takes the client's and the server's handle from `keys`. Returns two invalid handles, and takes nothing, if
+/// the derivation has created no such pair.
+fn take_client_and_server(
+    keys: &mut impl Iterator<Item = CK_OBJECT_HANDLE>,
+    exists: bool,
+) -> [CK_OBJECT_HANDLE; 2] {
     if !exists {
         return [CK_INVALID_HANDLE; 2];
     }

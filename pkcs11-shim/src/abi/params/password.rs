@@ -4,13 +4,15 @@ use cryptoki_sys::*;
 use strongroom_model::{Blob, Hash, Params, PasswordBased, Result, limits};
 use strongroom_os::application::read_if_readable;
 
-use super::{MAX_DERIVATION_INPUT, Parameter, copy_bytes};
+use super::{MAX_KDF_INPUT_LEN, Parameter, copy_bytes};
 use crate::abi::{IS_NARROW, InPtr, narrow_limit, to_usize, widen};
 
-/// The maximum length of a password in bytes. Linux maps no memory at or below this address, so a larger
-/// `ulPasswordLen` can be told apart as a pointer to the length.
-const MAX_PASSWORD: CK_ULONG = 65_535;
+/// The maximum length of a password in bytes. Linux maps no memory at or below this address, so a valid
+/// length can't be mistaken for a pointer. [`resolve_password_len`] relies on that.
+const MAX_PASSWORD_LEN: CK_ULONG = 65_535;
 
+/// In these methods, `self` is the mechanism's raw parameter. The text that they pass to `invalid` completes
+/// the error message "the mechanism ...".
 impl Parameter {
     /// Reads the parameters of PBKDF2 (PKCS#11 3.2, section 6.37).
     ///
@@ -32,17 +34,19 @@ impl Parameter {
 
         let password_len = resolve_password_len(ck.ulPasswordLen);
         // SAFETY: The caller guarantees that `pPassword` is null or readable for the password's length.
-        let password = unsafe { copy_bytes(ck.pPassword, password_len, to_usize(MAX_PASSWORD))? };
+        let password = unsafe { copy_bytes(ck.pPassword, password_len, to_usize(MAX_PASSWORD_LEN))? };
         // SAFETY: The caller guarantees that `pSaltSourceData` is null or readable for `ulSaltSourceDataLen`
         // bytes.
         let salt =
-            unsafe { copy_bytes(ck.pSaltSourceData.cast(), ck.ulSaltSourceDataLen, MAX_DERIVATION_INPUT)? };
+            unsafe { copy_bytes(ck.pSaltSourceData.cast(), ck.ulSaltSourceDataLen, MAX_KDF_INPUT_LEN)? };
 
         self.password_based(hash, password, salt, ck.iterations)
     }
 
-    /// Copies PBKDF2's structure, and converts the older structure if its size differs from the current
-    /// one's. The sizes differ only if `CK_ULONG` has 32 bits.
+    /// Copies PBKDF2's parameters as the current structure.
+    ///
+    /// With a 32-bit `CK_ULONG`, the older structure has another size, and is converted here. With 64 bits,
+    /// it's copied as it is, and [`resolve_password_len`] follows its pointer to the length.
     ///
     /// # Safety
     ///
@@ -98,9 +102,9 @@ impl Parameter {
         // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_PBE_PARAMS = unsafe { self.structure()? };
         // SAFETY: The caller guarantees that `pPassword` is null or readable for `ulPasswordLen` bytes.
-        let password = unsafe { copy_bytes(ck.pPassword, ck.ulPasswordLen, to_usize(MAX_PASSWORD))? };
+        let password = unsafe { copy_bytes(ck.pPassword, ck.ulPasswordLen, to_usize(MAX_PASSWORD_LEN))? };
         // SAFETY: The caller guarantees that `pSalt` is null or readable for `ulSaltLen` bytes.
-        let salt = unsafe { copy_bytes(ck.pSalt, ck.ulSaltLen, MAX_DERIVATION_INPUT)? };
+        let salt = unsafe { copy_bytes(ck.pSalt, ck.ulSaltLen, MAX_KDF_INPUT_LEN)? };
 
         self.password_based(hash, password, salt, ck.ulIteration)
     }
@@ -118,11 +122,11 @@ impl Parameter {
 
 /// Interprets PBKDF2's `ulPasswordLen`, which may be a length or a pointer to the length.
 ///
-/// With a 64-bit `CK_ULONG`, the old and the current structure have the same size, so only the value shows
-/// which of them the application has passed. An unreadable address is returned unchanged, and is then
-/// rejected as too long.
+/// With a 64-bit `CK_ULONG`, the older and the current structure have the same size, so only the value shows
+/// which of them the application has passed. An unreadable address is returned unchanged, and the caller then
+/// rejects it as too long.
 fn resolve_password_len(field: CK_ULONG) -> CK_ULONG {
-    if field <= MAX_PASSWORD || IS_NARROW {
+    if field <= MAX_PASSWORD_LEN || IS_NARROW {
         return field;
     }
     read_if_readable(widen(field)).map_or(field, narrow_limit)

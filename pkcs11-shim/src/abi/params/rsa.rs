@@ -6,15 +6,17 @@ use cryptoki_sys::{
 };
 use strongroom_model::{Hash, MechanismType, Params, Result};
 
-use super::{MAX_LABEL, Parameter, copy_bytes};
+use super::{MAX_LABEL_LEN, Parameter, copy_bytes};
 use crate::abi::{narrow, widen};
 
 /// The maximum length of a PSS salt in bytes. Even an 8192-bit modulus leaves less space than this.
-const MAX_SALT: u64 = 1024;
+const MAX_SALT_LEN: u64 = 1024;
 
+/// In these methods, `self` is the mechanism's raw parameter. The text that they pass to `invalid` completes
+/// the error message "the mechanism ...".
 impl Parameter {
-    /// Reads `CK_RSA_PKCS_PSS_PARAMS`. If the mechanism hashes the data itself, `mechanism_hash` is that
-    /// hash, and the parameters must name the same hash.
+    /// Reads `CK_RSA_PKCS_PSS_PARAMS`. If the mechanism hashes the data itself, as `CKM_SHA256_RSA_PKCS_PSS`
+    /// does, `mechanism_hash` is its hash function, and the parameters must specify the same function.
     ///
     /// # Safety
     ///
@@ -28,11 +30,11 @@ impl Parameter {
             return Err(self.invalid("takes the hash in its name"));
         }
 
-        let salt = widen(ck.sLen);
-        if salt > MAX_SALT {
+        let salt_len = widen(ck.sLen);
+        if salt_len > MAX_SALT_LEN {
             return Err(self.invalid("takes a salt no longer than the modulus"));
         }
-        Ok(Params::Pss { hash, mgf, salt: salt as u32 })
+        Ok(Params::Pss { hash, mgf, salt: salt_len as u32 })
     }
 
     /// Reads `CK_RSA_PKCS_OAEP_PARAMS`. A `source` of 0 is accepted, and means that there is no label.
@@ -51,7 +53,7 @@ impl Parameter {
         }
 
         // SAFETY: The caller guarantees that `pSourceData` is null or readable for `ulSourceDataLen` bytes.
-        let label = unsafe { copy_bytes(ck.pSourceData.cast(), ck.ulSourceDataLen, MAX_LABEL)? };
+        let label = unsafe { copy_bytes(ck.pSourceData.cast(), ck.ulSourceDataLen, MAX_LABEL_LEN)? };
         Ok(Params::Oaep { hash, mgf, label })
     }
 
@@ -76,7 +78,7 @@ impl Parameter {
         }
     }
 
-    /// Returns the hash of the message, and the hash of the mask generation function.
+    /// Returns the hash function for the message, followed by the hash function of the mask generation.
     fn hash_and_mgf(self, hash: CK_MECHANISM_TYPE, mgf: CK_RSA_PKCS_MGF_TYPE) -> Result<(Hash, Hash)> {
         let hash = Hash::from_mechanism(MechanismType(widen(hash)));
         let mgf = Hash::from_mgf(widen(mgf));

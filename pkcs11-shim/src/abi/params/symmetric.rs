@@ -9,7 +9,7 @@ use cryptoki_sys::{
 use strongroom_model::algorithm_sizes::MAX_IV;
 use strongroom_model::{Algorithm, Blob, MechanismSpec, MechanismType, Params, Result, leniency};
 
-use super::{MAX_AAD, Parameter, copy_bytes};
+use super::{MAX_AAD_LEN, Parameter, copy_bytes};
 use crate::abi::{OutBuffer, narrow, to_usize, widen};
 
 /// The valid lengths of an AES-CCM nonce, in bytes.
@@ -19,7 +19,8 @@ const MIN_GMAC_TAG_BITS: u8 = 32;
 /// The shortest tag of `CKM_CLOUDHSM_AES_GCM`, in bits.
 const MIN_VENDOR_GCM_TAG_BITS: u8 = 8;
 
-/// `CK_GCM_PARAMS` as PKCS#11 2.30 defines it, without `ulIvBits`. SunPKCS11 tries this layout first.
+/// `CK_GCM_PARAMS` as PKCS#11 2.30 defines it, without `ulIvBits`. Java's SunPKCS11 tries this layout first.
+/// Parameters in the current layout are converted to this one, because the module ignores `ulIvBits`.
 #[repr(C, packed)]
 #[derive(Clone, Copy)]
 struct GcmParamsWithoutIvBits {
@@ -66,6 +67,8 @@ pub(crate) unsafe fn gcm_iv_buffer(ck: CK_MECHANISM) -> Result<OutBuffer> {
     }
 }
 
+/// In these methods, `self` is the mechanism's raw parameter. The text that they pass to `invalid` completes
+/// the error message "the mechanism ...".
 impl Parameter {
     /// Reads the parameters of a symmetric cipher or MAC. For any other mechanism, checks that there are
     /// none.
@@ -79,10 +82,11 @@ impl Parameter {
         // as the structure that PKCS#11 specifies for the mechanism's algorithm.
         unsafe {
             match spec.algorithm {
+                // Unlike the other key wrap mechanisms, this one accepts no IV.
                 Algorithm::AesKwp if spec.kind == MechanismType::CLOUDHSM_AES_KEY_WRAP_ZERO_PAD => {
-                    self.none()
+                    self.expect_none()
                 }
-                // The IV of AES key wrap is optional.
+                // The IV of AES key wrap is optional. If there is one, the last arm reads it.
                 Algorithm::AesKw | Algorithm::AesKwPkcs7 | Algorithm::AesKwp if self.len == 0 => {
                     Ok(Params::None)
                 }
@@ -96,7 +100,7 @@ impl Parameter {
                 _ if spec.takes_mac_len() => self.mac_len(spec),
                 algorithm => match algorithm.iv_len() {
                     Some(len) => self.iv(len),
-                    None => self.none(),
+                    None => self.expect_none(),
                 },
             }
         }
@@ -125,6 +129,7 @@ impl Parameter {
         // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let len: CK_MAC_GENERAL_PARAMS = unsafe { self.structure()? };
 
+        // Without parameters, the length is that of the untruncated MAC.
         let full_len = spec.mac_len(&Params::None).unwrap_or(0);
         match u32::try_from(widen(len)) {
             Ok(len) if (1..=full_len).contains(&(len as usize)) => Ok(Params::MacLen(len)),
@@ -158,7 +163,7 @@ impl Parameter {
         // SAFETY: The caller guarantees that `pIv` is null or readable for `ulIvLen` bytes.
         let iv = unsafe { copy_bytes(ck.iv, ck.iv_len, MAX_IV)? };
         // SAFETY: The caller guarantees that `pAAD` is null or readable for `ulAADLen` bytes.
-        let aad = unsafe { copy_bytes(ck.aad, ck.aad_len, MAX_AAD)? };
+        let aad = unsafe { copy_bytes(ck.aad, ck.aad_len, MAX_AAD_LEN)? };
 
         if iv.is_empty() {
             return Err(self.invalid("takes an initialization vector of 1 to 1,024 bytes"));
@@ -179,7 +184,7 @@ impl Parameter {
         }
 
         // SAFETY: The caller guarantees that `pAAD` is null or readable for `ulAADLen` bytes.
-        let aad = unsafe { copy_bytes(ck.aad, ck.aad_len, MAX_AAD)? };
+        let aad = unsafe { copy_bytes(ck.aad, ck.aad_len, MAX_AAD_LEN)? };
         let tag_bits = self.gcm_tag_bits(ck.tag_bits, MIN_VENDOR_GCM_TAG_BITS)?;
         Ok(Params::Gcm { iv: Blob::new(), aad, tag_bits })
     }
@@ -224,7 +229,7 @@ impl Parameter {
         // SAFETY: The caller guarantees that `pNonce` is null or readable for `ulNonceLen` bytes.
         let nonce = unsafe { copy_bytes(ck.pNonce, ck.ulNonceLen, *CCM_NONCE_LENS.end())? };
         // SAFETY: The caller guarantees that `pAAD` is null or readable for `ulAADLen` bytes.
-        let aad = unsafe { copy_bytes(ck.pAAD, ck.ulAADLen, MAX_AAD)? };
+        let aad = unsafe { copy_bytes(ck.pAAD, ck.ulAADLen, MAX_AAD_LEN)? };
 
         if !CCM_NONCE_LENS.contains(&nonce.len()) {
             return Err(self.invalid("takes a nonce of 7 to 13 bytes"));
@@ -256,12 +261,12 @@ impl Parameter {
 
         // SAFETY: The caller guarantees that `pBlockCounter` is null or readable for `blockCounterBits` bits,
         // which is `counter_len` bytes.
-        let counter = unsafe { copy_bytes(ck.pBlockCounter, narrow(counter_len)?, counter_len)? };
+        let counter_bytes = unsafe { copy_bytes(ck.pBlockCounter, narrow(counter_len)?, counter_len)? };
         // SAFETY: The caller guarantees that `pNonce` is null or readable for `ulNonceBits` bits, which is
         // `nonce_len` bytes.
         let nonce = unsafe { copy_bytes(ck.pNonce, narrow(nonce_len)?, nonce_len)? };
 
-        let counter = counter.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte));
+        let counter = counter_bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte));
         Ok(Params::ChaCha20 { counter, nonce })
     }
 
@@ -280,7 +285,7 @@ impl Parameter {
         // `nonce_len` is that length in bytes.
         let nonce = unsafe { copy_bytes(ck.pNonce, nonce_len, to_usize(nonce_len))? };
         // SAFETY: The caller guarantees that `pAAD` is null or readable for `ulAADLen` bytes.
-        let aad = unsafe { copy_bytes(ck.pAAD, ck.ulAADLen, MAX_AAD)? };
+        let aad = unsafe { copy_bytes(ck.pAAD, ck.ulAADLen, MAX_AAD_LEN)? };
         Ok(Params::ChaCha20Poly1305 { nonce, aad })
     }
 }

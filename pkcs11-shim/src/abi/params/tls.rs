@@ -1,4 +1,6 @@
 //! Parses the parameters of TLS and SSL 3.0 mechanisms (PKCS#11 3.2, sections 6.39 and 6.40).
+//!
+//! Only TLS 1.2 lets the application choose the PRF's hash. For older versions, the parsed `hash` is `None`.
 
 use cryptoki_sys::*;
 use strongroom_model::algorithm_sizes::MIN_TLS_FINISHED;
@@ -6,14 +8,18 @@ use strongroom_model::{
     Algorithm, ConnectionSizes, Hash, MechanismSpec, Params, Randoms, Result, Tls, limits,
 };
 
-use super::{MAX_DERIVATION_INPUT, Parameter, copy_bytes};
+use super::{MAX_KDF_INPUT_LEN, Parameter, copy_bytes};
 use crate::abi::{InPtr, widen};
 
 /// The value of `ulServerOrClient` for the server's Finished message.
 const SERVER: CK_ULONG = 1;
 /// The value of `ulServerOrClient` for the client's Finished message.
 const CLIENT: CK_ULONG = 2;
+/// The maximum length of an exporter's context in bytes. The PRF's input encodes that length in 16 bits.
+const MAX_EXPORTER_CONTEXT_LEN: usize = u16::MAX as usize;
 
+/// In these methods, `self` is the mechanism's raw parameter. The text that they pass to `invalid` completes
+/// the error message "the mechanism ...".
 impl Parameter {
     /// Reads the protocol version for a new premaster secret.
     ///
@@ -65,7 +71,7 @@ impl Parameter {
         let hash = self.hash(ck.prfHashMechanism)?;
 
         // SAFETY: The caller guarantees that `pSessionHash` is null or readable for `ulSessionHashLen` bytes.
-        let session_hash = unsafe { copy_bytes(ck.pSessionHash, ck.ulSessionHashLen, MAX_DERIVATION_INPUT)? };
+        let session_hash = unsafe { copy_bytes(ck.pSessionHash, ck.ulSessionHashLen, MAX_KDF_INPUT_LEN)? };
         Ok(Params::Tls(Tls::ExtendedMaster { hash: Some(hash), session_hash }))
     }
 
@@ -107,11 +113,13 @@ impl Parameter {
         // SAFETY: The caller guarantees that `pulOutputLen` is null or points to a readable `CK_ULONG`.
         let len = unsafe { InPtr::new(ck.pulOutputLen.cast_const()) }.get();
         // SAFETY: The caller guarantees that `pLabel` is null or readable for `ulLabelLen` bytes.
-        let label = unsafe { copy_bytes(ck.pLabel, ck.ulLabelLen, MAX_DERIVATION_INPUT)? };
+        let label = unsafe { copy_bytes(ck.pLabel, ck.ulLabelLen, MAX_KDF_INPUT_LEN)? };
         // SAFETY: The caller guarantees that `pSeed` is null or readable for `ulSeedLen` bytes.
-        let seed = unsafe { copy_bytes(ck.pSeed, ck.ulSeedLen, MAX_DERIVATION_INPUT)? };
+        let seed = unsafe { copy_bytes(ck.pSeed, ck.ulSeedLen, MAX_KDF_INPUT_LEN)? };
 
-        Ok(Params::Tls(Tls::Prf { label, seed, len: self.output_len(len.unwrap_or(0))? }))
+        // A NULL `pulOutputLen` is treated as length 0, which is rejected.
+        let len = self.checked_output_len(len.unwrap_or(0))?;
+        Ok(Params::Tls(Tls::Prf { label, seed, len }))
     }
 
     /// Reads `CK_TLS_KDF_PARAMS`, the parameters of a keying material exporter.
@@ -126,13 +134,14 @@ impl Parameter {
 
         // SAFETY: The caller guarantees that `pContextData` is null or readable for `ulContextDataLength`
         // bytes.
-        let context = unsafe { copy_bytes(ck.pContextData, ck.ulContextDataLength, usize::from(u16::MAX))? };
+        let context =
+            unsafe { copy_bytes(ck.pContextData, ck.ulContextDataLength, MAX_EXPORTER_CONTEXT_LEN)? };
         // An exporter distinguishes an absent context, passed as NULL, from an empty context.
         let context = if ck.pContextData.is_null() { None } else { Some(context) };
 
         let hash = self.prf_hash(ck.prfMechanism)?;
         // SAFETY: The caller guarantees that `pLabel` is null or readable for `ulLabelLength` bytes.
-        let label = unsafe { copy_bytes(ck.pLabel, ck.ulLabelLength, MAX_DERIVATION_INPUT)? };
+        let label = unsafe { copy_bytes(ck.pLabel, ck.ulLabelLength, MAX_KDF_INPUT_LEN)? };
         // SAFETY: The caller guarantees that the buffers in `RandomInfo` are null or readable.
         let randoms = unsafe { copy_randoms(ck.RandomInfo)? };
 
@@ -147,7 +156,7 @@ impl Parameter {
     pub(super) unsafe fn tls_finished(self) -> Result<Params> {
         // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_TLS_MAC_PARAMS = unsafe { self.structure()? };
-        let server = match ck.ulServerOrClient {
+        let is_server = match ck.ulServerOrClient {
             SERVER => true,
             CLIENT => false,
             _ => return Err(self.invalid("is for the server (1) or the client (2)")),
@@ -157,7 +166,8 @@ impl Parameter {
         }
 
         let hash = self.prf_hash(ck.prfHashMechanism)?;
-        Ok(Params::Tls(Tls::Finished { hash, len: self.output_len(ck.ulMacLength)?, server }))
+        let len = self.checked_output_len(ck.ulMacLength)?;
+        Ok(Params::Tls(Tls::Finished { hash, len, server: is_server }))
     }
 
     /// Validates the sizes of a connection's keys and IVs, and copies the random values.
@@ -180,8 +190,8 @@ impl Parameter {
         Ok(Params::Tls(Tls::Connection { hash, randoms, sizes }))
     }
 
-    /// Converts the size of a connection's key or IV from bits to bytes. 0 means that the connection has
-    /// none.
+    /// Converts the size of a connection's key or IV from bits to bytes. A size of 0 is valid, and means that
+    /// the connection doesn't use this key or IV.
     fn size_in_bytes(self, bits: CK_ULONG) -> Result<u32> {
         if bits == 0 {
             return Ok(0);
@@ -189,7 +199,7 @@ impl Parameter {
         if !bits.is_multiple_of(8) {
             return Err(self.invalid("takes sizes of whole bytes"));
         }
-        self.output_len(bits / 8)
+        self.checked_output_len(bits / 8)
     }
 
     /// Returns the hash of TLS 1.2's PRF, or `None` for the PRF of TLS 1.0 and 1.1.
@@ -198,7 +208,7 @@ impl Parameter {
     }
 
     /// Validates the requested length of a derived value, in bytes.
-    fn output_len(self, len: CK_ULONG) -> Result<u32> {
+    fn checked_output_len(self, len: CK_ULONG) -> Result<u32> {
         match u32::try_from(widen(len)) {
             Ok(len) if len > 0 && len as usize <= limits::MAX_SECRET => Ok(len),
             _ => Err(self.invalid("returns 1 to 4,096 bytes")),
@@ -231,8 +241,8 @@ unsafe fn copy_randoms(ck: CK_SSL3_RANDOM_DATA) -> Result<Randoms> {
     // SAFETY: The caller guarantees that both buffers are null or readable for their length.
     unsafe {
         Ok(Randoms {
-            client: copy_bytes(ck.pClientRandom, ck.ulClientRandomLen, MAX_DERIVATION_INPUT)?,
-            server: copy_bytes(ck.pServerRandom, ck.ulServerRandomLen, MAX_DERIVATION_INPUT)?,
+            client: copy_bytes(ck.pClientRandom, ck.ulClientRandomLen, MAX_KDF_INPUT_LEN)?,
+            server: copy_bytes(ck.pServerRandom, ck.ulServerRandomLen, MAX_KDF_INPUT_LEN)?,
         })
     }
 }

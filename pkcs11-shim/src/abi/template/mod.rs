@@ -1,4 +1,7 @@
 //! Reads templates, which are arrays of `CK_ATTRIBUTE` in the application's memory.
+//!
+//! Values are copied, within size limits for each attribute and for the whole template. SoftHSM mode relaxes
+//! these limits and some other rules through [`leniency`].
 
 mod query;
 
@@ -16,6 +19,10 @@ pub(crate) use query::AttributeQuery;
 
 const ATTRIBUTE_SIZE: usize = size_of::<CK_ATTRIBUTE>();
 const ULONG_SIZE: usize = size_of::<CK_ULONG>();
+/// The nesting depth of a template that is a function's argument, rather than an attribute's value.
+const TOP_LEVEL: usize = 0;
+/// The size of a `CK_DATE`.
+const DATE_SIZE: usize = 8;
 
 /// An input template of the application, which hasn't been copied or validated yet.
 #[derive(Clone, Copy)]
@@ -64,7 +71,7 @@ impl<'a> Template<'a> {
     /// - `CKR_TEMPLATE_INCONSISTENT` for an attribute with two values, and for templates nested too deeply.
     /// - `CKR_ARGUMENTS_BAD` for null pointers and impossible counts.
     pub(crate) fn attributes(&self) -> Result<Attributes> {
-        self.parse(0, &mut leniency::max_size(limits::MAX_OBJECT))
+        self.parse(TOP_LEVEL, &mut leniency::max_size(limits::MAX_OBJECT))
     }
 
     /// Parses the template for a search. Returns `None` if no object can match it.
@@ -77,10 +84,11 @@ impl<'a> Template<'a> {
         let mut budget = leniency::max_size(limits::MAX_OBJECT);
 
         for entry in self.entries()? {
-            let value = match entry.parse(0, &mut budget) {
+            let value = match entry.parse(TOP_LEVEL, &mut budget) {
                 Ok(value) => value,
                 Err(EntryError::BadArguments(error)) => return Err(error),
-                // Some applications search for other vendors' attributes and classes, and expect no results.
+                // An unknown or invalid attribute matches nothing, but isn't an error. Some applications
+                // search for other vendors' attributes and classes, and expect an empty result.
                 Err(_) => return Ok(None),
             };
 
@@ -94,8 +102,8 @@ impl<'a> Template<'a> {
         Ok(Some(criteria))
     }
 
-    /// Parses the template at a nesting `depth`. `budget` is the number of bytes that all remaining values
-    /// may have together, including nested values. Each value is deducted from it before the value is copied.
+    /// Parses the template at a nesting `depth`. `budget` is the number of bytes that are left for all
+    /// remaining values, including nested ones. Each value's length is deducted before the value is copied.
     fn parse(&self, depth: usize, budget: &mut usize) -> Result<Attributes> {
         let mut attributes = Attributes::new();
         for entry in self.entries()? {
@@ -133,7 +141,7 @@ impl Entry<'_> {
     /// Parses the value according to the attribute's type, and deducts its length from `budget`.
     fn parse(&self, depth: usize, budget: &mut usize) -> Result<Value, EntryError> {
         let shape = self.kind.shape().ok_or(EntryError::UnknownType)?;
-        self.deduct_from(budget)?;
+        self.deduct_len_from(budget)?;
         let bytes = self.value.bytes().map_err(EntryError::BadArguments)?;
 
         match shape {
@@ -147,7 +155,7 @@ impl Entry<'_> {
             },
             Shape::Bytes => Ok(Value::Bytes(Blob::from(bytes))),
             Shape::Date => match bytes.len() {
-                0 | 8 => Ok(Value::Bytes(Blob::from(bytes))),
+                0 | DATE_SIZE => Ok(Value::Bytes(Blob::from(bytes))),
                 _ => Err(wrong_length(bytes, "8 bytes, CK_DATE, or none")),
             },
             Shape::Mechanisms => match bytes.as_chunks::<ULONG_SIZE>() {
@@ -160,9 +168,8 @@ impl Entry<'_> {
         }
     }
 
-    /// Checks the value's length against the limit for one attribute, and deducts it from the template's
-    /// budget.
-    fn deduct_from(&self, budget: &mut usize) -> Result<(), EntryError> {
+    /// Checks the value's length against the limit for one attribute, and deducts the length from `budget`.
+    fn deduct_len_from(&self, budget: &mut usize) -> Result<(), EntryError> {
         let max_len = leniency::max_size(limits::MAX_ATTRIBUTE);
         if self.len > max_len {
             return Err(EntryError::InvalidValue(format!("has {} bytes; {max_len} are allowed", self.len)));
@@ -199,7 +206,7 @@ impl Entry<'_> {
 }
 
 impl EntryError {
-    /// Returns the error for the application. `kind` is the type of the entry that has failed.
+    /// Converts this error for the application. `kind` is the type of the attribute that was rejected.
     fn into_error(self, kind: AttributeType) -> Error {
         match self {
             Self::UnknownType => {

@@ -1,4 +1,6 @@
-//! The checks with which AWS's library rejects a call before it contacts an HSM.
+//! The checks with which AWS CloudHSM's library rejects a call before it contacts an HSM.
+//!
+//! Most checks depend on a [`Quirk`], a behavior of CloudHSM that users can turn on or off.
 
 use cryptoki_sys::{CKF_RW_SESSION, CKU_SO};
 use strongroom_model::function::Stage;
@@ -37,7 +39,8 @@ pub(super) fn check_arguments(settings: ProfileSettings, call: &Call<'_>, target
         return check_open_session(settings, call);
     }
 
-    // If a crypto user is logged in, the body's `CKR_USER_ANOTHER_ALREADY_LOGGED_IN` takes precedence.
+    // The library has no `CKU_SO`. But if a crypto user is logged in, the call proceeds, so that it fails
+    // with `CKR_USER_ANOTHER_ALREADY_LOGGED_IN` instead.
     if call.user_type() == Some(CKU_SO) && target.slot.role() != Some(Role::CryptoUser) {
         let message = "the profile cloudhsm has no CKU_SO: log in with `strongroom login --role admin`";
         return Err(Error::new(ReturnCode::USER_TYPE_INVALID, message));
@@ -55,7 +58,8 @@ pub(super) fn check_arguments(settings: ProfileSettings, call: &Call<'_>, target
 }
 
 fn check_open_session(settings: ProfileSettings, call: &Call<'_>) -> Result<()> {
-    if (call.has_callback() || call.has_callback_argument()) && !settings.has(Quirk::SessionCallbacks) {
+    // Unlike most quirks, `SessionCallbacks` permits something that AWS's library rejects.
+    if (call.has_callback() || call.has_application_pointer()) && !settings.has(Quirk::SessionCallbacks) {
         let message = "CloudHSM has no callbacks: pApplication and Notify must be NULL";
         return Err(Quirk::SessionCallbacks.refusal(ReturnCode::ARGUMENTS_BAD, message));
     }
@@ -67,8 +71,8 @@ fn check_open_session(settings: ProfileSettings, call: &Call<'_>) -> Result<()> 
     Ok(())
 }
 
-/// Rejects multi-part input for a mechanism that CloudHSM supports only in a single part. AWS's rule doesn't
-/// include `CKM_RSA_X_509`.
+/// Rejects multi-part input for a mechanism that CloudHSM supports only in a single part. `CKM_RSA_X_509` is
+/// left out on purpose, because AWS's rule doesn't include it.
 fn check_multi_part(settings: ProfileSettings, function: Function, operation: OperationInfo) -> Result<()> {
     let quirk = match operation.mechanism {
         M::AES_GCM if !function.is_for_messages() => Quirk::DrawnIv,
@@ -86,8 +90,7 @@ fn check_multi_part(settings: ProfileSettings, function: Function, operation: Op
 }
 
 /// Returns whether AWS's library implements a function, according to "Supported PKCS #11 API operations" in
-/// the
-/// AWS CloudHSM User Guide (<https://github.com/awsdocs/aws-cloudhsm-user-guide>).
+/// the AWS CloudHSM User Guide (<https://github.com/awsdocs/aws-cloudhsm-user-guide>).
 #[rustfmt::skip]
 const fn is_supported(function: Function) -> bool {
     use Function::*;

@@ -1,7 +1,7 @@
-//! Translates Ed25519 keys between AWS's representation and the standard's, in which the nodes store them.
+//! Translates Ed25519 keys between AWS CloudHSM's representation and the standard one, which the nodes store.
 //!
-//! AWS's library gives such keys the type `CKK_EC`, and returns a whole `SubjectPublicKeyInfo` as their
-//! point.
+//! AWS's library reports such keys as `CKK_EC` instead of `CKK_EC_EDWARDS`, and returns a whole
+//! `SubjectPublicKeyInfo` as their `CKA_EC_POINT`.
 
 use strongroom_model::{AttributeType as A, Attributes, KeyType, Quirk, Result, ReturnCode, Value};
 use strongroom_twin::{Keyword, point};
@@ -14,9 +14,9 @@ const SPKI_PREFIX: &[u8] = &[0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x7
 /// The length of an Ed25519 point in bytes.
 const POINT_LEN: usize = 32;
 
-/// Converts a key's attributes to AWS's representation. `is_edwards` may send a request, so it's called only
-/// if the attributes include `CKA_EC_POINT`.
-pub(crate) fn present<'a>(
+/// Converts the attributes that a node has returned for a key to AWS's representation. `is_edwards` may send
+/// a request, so it's called only if the attributes include `CKA_EC_POINT`.
+pub(crate) fn convert_results<'a>(
     results: impl Iterator<Item = (A, &'a mut AttributeResult)>,
     is_edwards: impl Fn() -> bool,
 ) {
@@ -38,12 +38,13 @@ pub(crate) fn present<'a>(
     }
 }
 
-/// Converts the templates of a new Ed25519 key pair from AWS's key type to the standard's.
+/// Converts the templates of a new Ed25519 key pair from `CKK_EC` to `CKK_EC_EDWARDS`. Leaves the templates
+/// of other key pairs unchanged.
 ///
 /// # Errors
 ///
 /// `CKR_ATTRIBUTE_VALUE_INVALID` for `CKK_EC_EDWARDS`, which AWS's library doesn't know.
-pub(crate) fn convert_pair(public: &mut Attributes, private: &mut Attributes) -> Result<()> {
+pub(crate) fn convert_pair_templates(public: &mut Attributes, private: &mut Attributes) -> Result<()> {
     if public.bytes(A::EC_PARAMS) != Some(ED25519_OID) {
         return Ok(());
     }
@@ -62,9 +63,9 @@ pub(crate) fn convert_pair(public: &mut Attributes, private: &mut Attributes) ->
 
 /// Translates a search template from AWS's representation into the templates to search for on the nodes.
 ///
-/// `CKK_EC` also finds Edwards keys, and `CKK_EC_EDWARDS` finds nothing, because AWS's library doesn't know
-/// it.
-pub(crate) fn searches(mut template: Attributes) -> Vec<Attributes> {
+/// A search for `CKK_EC` also finds Edwards keys. A search for `CKK_EC_EDWARDS` finds nothing, because AWS's
+/// library doesn't know that type.
+pub(crate) fn search_templates(mut template: Attributes) -> Vec<Attributes> {
     if let Some(raw) = template.bytes(A::EC_POINT).and_then(|point| point.strip_prefix(SPKI_PREFIX)) {
         template.set(A::EC_POINT, raw.to_vec());
     }
@@ -93,7 +94,7 @@ mod tests {
             (A::KEY_TYPE, AttributeResult::Value(KeyType::EcEdwards.to_ck().into())),
             (A::EC_POINT, AttributeResult::Value(stored_point.into())),
         ];
-        present(results.iter_mut().map(|(attribute, result)| (*attribute, result)), || true);
+        convert_results(results.iter_mut().map(|(attribute, result)| (*attribute, result)), || true);
         let presented: Attributes = results
             .into_iter()
             .filter_map(|(attribute, result)| match result {
@@ -106,7 +107,7 @@ mod tests {
         let stored = Attributes::new()
             .with(A::KEY_TYPE, KeyType::EcEdwards.to_ck())
             .with(A::EC_POINT, &[7; POINT_LEN][..]);
-        assert!(searches(presented).contains(&stored));
-        assert_eq!(searches(stored), []);
+        assert!(search_templates(presented).contains(&stored));
+        assert_eq!(search_templates(stored), []);
     }
 }

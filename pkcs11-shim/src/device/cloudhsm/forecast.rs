@@ -1,8 +1,9 @@
-//! Forecasts how CloudHSM would respond to a call that has succeeded with another profile.
+//! Forecasts how AWS CloudHSM would respond to a call that has succeeded with a profile other than
+//! `cloudhsm`. An [`Objection`] means that CloudHSM would reject the call, or that its result is unknown.
 //!
-//! This file has no rules of its own. The [`CloudHsm`] device checks the call and adapts its requests, and a
-//! node checks those requests in a dry run. `tests/cloudhsm/test_forecast.py` compares the forecasts with the
-//! results of the `cloudhsm` profile.
+//! This file has no rules of its own. The [`CloudHsm`] device checks the call and adapts its requests. A node
+//! then checks those requests in a dry run, without executing them. `tests/cloudhsm/test_forecast.py`
+//! compares the forecasts with the results of the `cloudhsm` profile.
 
 use std::sync::OnceLock;
 
@@ -33,7 +34,7 @@ impl Forecaster {
     pub(crate) fn check_call(&self, call: &Call<'_>, target: Target<'_>) -> Result<(), Objection> {
         DEVICE.check(call, target)?;
         if let Some(kind) = call.mechanism_type() {
-            DEVICE.mechanism(self.mechanisms(target.slot.client()?)?, kind)?;
+            DEVICE.mechanism_info(self.mechanisms(target.slot.client()?)?, kind)?;
         }
 
         if call.function().stage() == Stage::Init
@@ -44,8 +45,8 @@ impl Forecaster {
         Ok(())
     }
 
-    /// Repeats the checks of an `Init` function with CloudHSM's mechanisms and key attributes. Such a
-    /// function decides from cached information, so it sends no request that could be checked instead.
+    /// Repeats the checks of an `Init` function with CloudHSM's mechanisms and key attributes. An `Init`
+    /// function uses only cached information, so it has no request that a dry run could check.
     fn check_init(&self, call: &Call<'_>, session: &Session) -> Result<(), Objection> {
         let Some(operation) = call.function().operation() else { return Ok(()) };
         let Some(mechanism) = call.mechanism() else { return Ok(()) };
@@ -91,8 +92,8 @@ impl Forecaster {
             check_resulting_object(session, request, object)?;
         }
 
-        // An old node accepts every request that it can't check, so its acceptance proves nothing. Requesting
-        // the mechanisms fails on such a node.
+        // An old node accepts every request that it can't check, so its acceptance proves nothing. Such a
+        // node can't report the mechanisms either, so this call makes the forecast unknown in that case.
         self.mechanisms(session.client())?;
         dry_run.map(drop)
     }
@@ -102,14 +103,15 @@ impl Forecaster {
         if self.mechanisms.get().is_none() {
             let response =
                 client.forecast(&Request::Mechanisms, SendOptions::default()).map_err(|_| NO_RESPONSE)?;
+            // Setting fails only if another thread has stored the mechanisms first.
             let _ = self.mechanisms.set(response.into_mechanisms().ok());
         }
         self.mechanisms.get().and_then(Option::as_deref).ok_or(NO_RESPONSE)
     }
 }
 
-/// Removes the application's AES-GCM IV from a request, as AWS's library does because the HSM generates the
-/// IV.
+/// Removes the application's AES-GCM IV from a request. AWS's library sends none, because the HSM generates
+/// the IV.
 fn remove_generated_iv(request: &mut Request) {
     let (operation, mechanism) = match request {
         Request::Encrypt(encryption) => (Operation::Encrypt, &mut encryption.mechanism),
@@ -119,7 +121,7 @@ fn remove_generated_iv(request: &mut Request) {
     take_iv_if_generated(&DEVICE, operation, mechanism);
 }
 
-/// Checks the object that a request has changed or created, as far as the dry run couldn't.
+/// Makes the checks on a changed or new object that the dry run of its request couldn't make.
 fn check_resulting_object(
     session: &Session,
     request: &Request,
@@ -127,7 +129,7 @@ fn check_resulting_object(
 ) -> Result<(), Objection> {
     match request {
         Request::SetAttributes { .. } => Ok(calls::check_modifiable(object.class)?),
-        // A dry run doesn't unwrap or derive anything, so it hasn't seen the new key.
+        // A dry run doesn't unwrap or derive anything, so check the key that the real request has created.
         Request::Unwrap { .. } | Request::Derive { .. } => {
             forecast_key_info(session, object.handle).map(drop)
         }
@@ -135,7 +137,7 @@ fn check_resulting_object(
     }
 }
 
-/// Returns a key's information as it would be on CloudHSM.
+/// Returns a key's information as it would be on CloudHSM. Fails if CloudHSM couldn't have the key.
 fn forecast_key_info(session: &Session, key: Handle) -> Result<ObjectInfo, Objection> {
     let handle = session.slot().cluster_handle(key)?;
     let options = SendOptions { route: Route::Of(handle), ..SendOptions::default() };

@@ -1,4 +1,6 @@
 //! The names, versions and flags that AWS's Client SDK 5.18 reports for an `hsm2m.medium` HSM.
+//!
+//! The module reports them for clusters that have [`Quirk::VendorIdentity`] turned on.
 
 use cryptoki_sys::{
     CK_FLAGS, CK_INFO, CK_SLOT_INFO, CK_TOKEN_INFO, CK_VERSION, CKF_DUAL_CRYPTO_OPERATIONS,
@@ -13,7 +15,7 @@ use crate::slot::info::padded;
 use crate::{configuration, state, token_directory};
 
 /// The major and minor version of PKCS#11 that AWS's library claims.
-pub(crate) const CRYPTOKI: (u8, u8) = (2, 40);
+pub(crate) const CRYPTOKI_VERSION: (u8, u8) = (2, 40);
 const MANUFACTURER: &str = "CloudHSM";
 
 /// Returns whether the whole module identifies as AWS's library, which requires [`Quirk::VendorIdentity`] in
@@ -34,7 +36,7 @@ pub(crate) fn applies_to_module() -> bool {
 /// Returns the result of `C_GetInfo`.
 pub(crate) fn library_info() -> CK_INFO {
     CK_INFO {
-        cryptokiVersion: CK_VERSION { major: CRYPTOKI.0, minor: CRYPTOKI.1 },
+        cryptokiVersion: CK_VERSION { major: CRYPTOKI_VERSION.0, minor: CRYPTOKI_VERSION.1 },
         manufacturerID: padded(MANUFACTURER),
         flags: 0,
         libraryDescription: padded("CloudHSM PKCS#11"),
@@ -50,8 +52,8 @@ pub(crate) fn describe_slot(module: &Module, slot: &Slot, info: &mut CK_SLOT_INF
     info.manufacturerID = padded(MANUFACTURER);
 }
 
-/// Sets AWS's names, versions and limits in the result of `C_GetTokenInfo`. The PIN lengths are those of a
-/// password alone, although a PIN also contains the user's name.
+/// Sets AWS's names, versions and limits in the result of `C_GetTokenInfo`. A PIN has the form
+/// `user:password`, but the reported PIN lengths are those of the password alone.
 pub(crate) fn describe_token(module: &Module, slot: &Slot, info: &mut CK_TOKEN_INFO) {
     if let Some(cluster) = slot.existing_client().and_then(|client| client.cluster()) {
         info.label = padded(token_label(module, slot, &cluster));
@@ -67,7 +69,8 @@ pub(crate) fn describe_token(module: &Module, slot: &Slot, info: &mut CK_TOKEN_I
 
 /// Adjusts a token's flags to CloudHSM's behavior. This also applies without [`Quirk::VendorIdentity`].
 pub(super) fn token_flags(settings: ProfileSettings, mut flags: CK_FLAGS) -> CK_FLAGS {
-    // On CloudHSM, each PIN names its user, so the flag can't depend on whether a default user exists.
+    // On CloudHSM, each PIN includes its user's name, so no default user is needed. Any initialized token
+    // therefore counts as having a user PIN.
     if flags & CKF_TOKEN_INITIALIZED != 0 {
         flags |= CKF_USER_PIN_INITIALIZED;
     }
@@ -79,10 +82,12 @@ pub(super) fn token_flags(settings: ProfileSettings, mut flags: CK_FLAGS) -> CK_
 
 /// Returns the label that the application sees for the token.
 ///
-/// A cluster that the CloudHSM API has created has its ID as its label, and a clone has the ID of its source.
-/// An application that is configured as for AWS instead expects AWS's fixed label if there is one slot, and
-/// each cluster's own ID if there are several.
+/// Normally, that is the cluster's label. But the label of a cluster from the CloudHSM API is a cluster ID:
+/// its own, or the source's ID if the cluster was restored from another cluster's backup. If the application
+/// is configured as it would be for AWS, it expects what AWS's library reports instead: a fixed label if
+/// there is one slot, and each cluster's own ID (its `name`) if there are several.
 fn token_label<'a>(module: &Module, slot: &Slot, cluster: &'a ClusterInfo) -> &'a str {
+    // A configuration file in AWS's format turns this option on.
     let is_configured_for_aws =
         slot.existing_client().is_some_and(|client| client.config().connect_at_initialize);
     let label_is_id = cluster.label == cluster.name

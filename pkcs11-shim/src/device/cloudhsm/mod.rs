@@ -1,7 +1,9 @@
-//! Imitates AWS's PKCS#11 library for clusters with the `cloudhsm` profile.
+//! Imitates AWS CloudHSM's PKCS#11 library for clusters with the `cloudhsm` profile. Most behaviors depend on
+//! a [`Quirk`], which users can turn on or off.
 //!
-//! This covers only what the library does on its own. The rules of the HSMs are in the nodes, where they also
-//! apply to the command, OpenSSL and Java. `docs/reference/fidelity.md` lists the observations behind both.
+//! This covers only what the library does on its own. The nodes enforce the rules of the HSMs, so that those
+//! also apply to the `strongroom` command, OpenSSL and Java. `docs/reference/fidelity.md` lists the
+//! observations of CloudHSM that the library's and the HSMs' rules are based on.
 
 mod calls;
 mod edwards;
@@ -33,7 +35,7 @@ use crate::{objects, operations};
 
 /// The device that imitates AWS's library.
 pub(super) struct CloudHsm {
-    /// The cluster's profile, whose quirks turn single behaviors on or off.
+    /// The cluster's profile and its quirks.
     pub(super) settings: ProfileSettings,
 }
 
@@ -51,7 +53,7 @@ impl Device for CloudHsm {
         }
     }
 
-    fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
+    fn mechanism_list(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
         if self.settings.has(Quirk::VendorMechanismList) {
             return mechanism_list::entries().collect();
         }
@@ -63,10 +65,14 @@ impl Device for CloudHsm {
         listed
     }
 
-    fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
+    fn mechanism_info(
+        &self,
+        node_mechanisms: &[MechanismEntry],
+        kind: MechanismType,
+    ) -> Result<MechanismEntry> {
         if !self.settings.has(Quirk::VendorMechanismList) {
             parameters::check_mechanism_type(self.settings, kind)?;
-            return Plain.mechanism(node_mechanisms, kind);
+            return Plain.mechanism_info(node_mechanisms, kind);
         }
 
         mechanism_list::entries().find(|entry| entry.kind == kind.0).ok_or_else(|| {
@@ -81,7 +87,8 @@ impl Device for CloudHsm {
     }
 
     fn run(&self, call: &Call<'_>, target: Target<'_>, body: Body<'_>) -> Result<()> {
-        // The bodies of these functions call `check` themselves, once they have reached the cluster.
+        // These functions aren't checked here. Their bodies call `check` once they have contacted the
+        // cluster, whose profile determines the device.
         if matches!(call.function(), Function::C_OpenSession | Function::C_WaitForSlotEvent) {
             return body();
         }
@@ -95,18 +102,20 @@ impl Device for CloudHsm {
     fn send(&self, session: &Session, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
         let (request, extras) = self.adapt(session, request)?;
         let mut reply =
-            session.send_unchanged(&request, SendOptions { extras: extras.as_ref(), ..options })?;
+            session.send_without_device(&request, SendOptions { extras: extras.as_ref(), ..options })?;
 
         if self.settings.has(Quirk::VendorEddsa)
             && let Request::GetAttributes { handle, types } = &*request
             && let Response::Answers(results) = &mut reply.response
         {
-            edwards::present(types.iter().copied().zip(results), || has_vendor_point(session, *handle));
+            edwards::convert_results(types.iter().copied().zip(results), || {
+                has_vendor_point(session, *handle)
+            });
         }
         Ok(reply)
     }
 
-    /// Names the attribute in the error. Programs that work with other HSMs often fail here, because
+    /// Adds the attribute's name to the error. Programs that work with other HSMs often fail here, because
     /// CloudHSM's keys have fewer attributes and are all sensitive.
     fn explain_unreadable(&self, attribute: AttributeType, code: ReturnCode) -> Error {
         let message = if code == ReturnCode::ATTRIBUTE_SENSITIVE {
@@ -117,13 +126,17 @@ impl Device for CloudHsm {
         Error::new(code, message)
     }
 
-    fn searches(&self, template: Attributes) -> Vec<Attributes> {
-        if self.settings.has(Quirk::VendorEddsa) { edwards::searches(template) } else { vec![template] }
+    fn search_templates(&self, template: Attributes) -> Vec<Attributes> {
+        if self.settings.has(Quirk::VendorEddsa) {
+            edwards::search_templates(template)
+        } else {
+            vec![template]
+        }
     }
 
     /// AWS's sample `unwrap_with_template.c` relies on this behavior
     /// (<https://github.com/aws-samples/aws-cloudhsm-pkcs11-examples>).
-    fn counts_found_objects(&self) -> bool {
+    fn allows_count_query(&self) -> bool {
         true
     }
 
@@ -147,8 +160,8 @@ impl Device for CloudHsm {
 impl CloudHsm {
     /// Runs the body of a function that takes a session, between the checks that AWS's library makes.
     fn run_in_session(&self, call: &Call<'_>, session: &Session, body: Body<'_>) -> Result<()> {
-        // If the operation is already active, the body returns `CKR_OPERATION_ACTIVE` or cancels the
-        // operation.
+        // If the operation is already active, skip the checks. The body then returns `CKR_OPERATION_ACTIVE`,
+        // or cancels the operation if the mechanism is NULL.
         let function = call.function();
         if function.stage() == Stage::Init && lock(&session.operations).started_by(function).is_some() {
             return body();
@@ -159,23 +172,24 @@ impl CloudHsm {
             return Err(error);
         }
         if function == Function::C_SetAttributeValue && self.settings.has(Quirk::MissingFunctions) {
-            let class = objects::class(session, call.object().unwrap_or_default())?;
+            let class = objects::fetch_class(session, call.object().unwrap_or_default())?;
             calls::check_modifiable(class)?;
         }
 
         body()?;
 
         if let Err(error) = self.validate_key(call, session) {
-            // The body has just started the operation, which must not stay active after a failed `Init`
-            // function.
-            lock(&session.operations).fail(session, function, function);
+            // The body has just started the operation. End it, because a failed `Init` function must leave no
+            // operation active.
+            let init = function;
+            lock(&session.operations).fail(session, init, function);
             return Err(error);
         }
         Ok(())
     }
 
-    /// Returns the request as AWS's library would send it, and the extras that tell the node which options of
-    /// that library are on.
+    /// Returns the request as AWS's library would send it. The [`Extras`] accompany the request, and tell the
+    /// node which of that library's options are on.
     fn adapt<'a>(
         &self,
         session: &Session,
@@ -194,7 +208,7 @@ impl CloudHsm {
         {
             let mut public = public.clone();
             let mut private = private.clone();
-            edwards::convert_pair(&mut public, &mut private)?;
+            edwards::convert_pair_templates(&mut public, &mut private)?;
             return Ok((
                 Cow::Owned(Request::GeneratePair { mechanism: mechanism.clone(), public, private }),
                 None,
@@ -205,12 +219,13 @@ impl CloudHsm {
         Ok((Cow::Borrowed(request), extras))
     }
 
-    /// Has a node check the token key of an `Init` function in a dry run, as AWS's library does with an HSM.
+    /// For an `Init` function with a token key, has a node check the operation in a dry run. AWS's library
+    /// likewise validates the key with an HSM. Does nothing for other calls.
     ///
     /// # Errors
     ///
-    /// `CKR_FUNCTION_FAILED`, for example for a key that is on too few nodes. Any other rejection is left for
-    /// the operation itself to report.
+    /// `CKR_FUNCTION_FAILED`, for example if too few nodes have the key. Any other error of the dry run is
+    /// ignored, and left for the operation itself to report.
     fn validate_key(&self, call: &Call<'_>, session: &Session) -> Result<()> {
         let Some(kind) = Purpose::started_by(call.function()).and_then(Purpose::stream_kind) else {
             return Ok(());
@@ -249,8 +264,8 @@ fn library_variant(session: &Session, request: &Request) -> Option<Library> {
     }
 }
 
-/// Returns whether a key's `CKA_EC_POINT` gets AWS's encoding for Edwards keys. The option `ec_point` in
-/// `client.toml` takes precedence over that encoding.
+/// Returns whether a key's `CKA_EC_POINT` must be returned in AWS's encoding for Edwards keys. The option
+/// `ec_point` in `client.toml` takes precedence over that encoding.
 fn has_vendor_point(session: &Session, key: Handle) -> bool {
     session.client().config().ec_point.is_none()
         && session.slot().key_info(key).is_ok_and(|key| key.key_type == Some(KeyType::EcEdwards))

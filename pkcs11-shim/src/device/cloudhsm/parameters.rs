@@ -1,4 +1,5 @@
-//! The checks with which AWS's library rejects a mechanism or its parameters before it contacts an HSM.
+//! The checks with which AWS CloudHSM's library rejects a mechanism or its parameters before it contacts an
+//! HSM. Most checks depend on a [`Quirk`], a behavior of CloudHSM that users can turn on or off.
 
 use cryptoki_sys::CK_GCM_PARAMS;
 use strongroom_model::algorithm_sizes::GENERATED_IV;
@@ -22,6 +23,8 @@ pub(super) fn check(
         check_exact_parameters(mechanism)?;
     }
 
+    // With `DrawnIv`, the HSM generates the IV, so the `pIv` of `CK_GCM_PARAMS` is an output buffer.
+    // `CK_GCM_WRAP_PARAMS` has its own fields for generating an IV, and is exempt.
     if matches!(function, Function::C_EncryptInit | Function::C_WrapKey)
         && mechanism.kind() == M::AES_GCM
         && settings.has(Quirk::DrawnIv)
@@ -38,7 +41,7 @@ fn check_exact_parameters(mechanism: RawMechanism<'_>) -> Result<()> {
         M::AES_GCM | M::CLOUDHSM_AES_GCM if mechanism.parameter_len() != size_of::<CK_GCM_PARAMS>() => {
             "CloudHSM takes only CK_GCM_PARAMS with the member ulIvBits"
         }
-        M::RSA_PKCS_OAEP if mechanism.oaep().is_some_and(|oaep| !oaep.pSourceData.is_null()) => {
+        M::RSA_PKCS_OAEP if mechanism.oaep_params().is_some_and(|oaep| !oaep.pSourceData.is_null()) => {
             "CloudHSM's OAEP has no label: pSourceData must be NULL"
         }
         _ => return Ok(()),
@@ -52,6 +55,7 @@ fn check_exact_parameters(mechanism: RawMechanism<'_>) -> Result<()> {
 ///
 /// `CKR_MECHANISM_INVALID`, with a message that names the replacement.
 pub(crate) fn check_mechanism_type(settings: ProfileSettings, kind: M) -> Result<()> {
+    // A replacement without a quirk can't be turned off.
     let (replacement, quirk) = match kind {
         M::EDDSA => (M::CLOUDHSM_EDDSA, Some(Quirk::VendorEddsa)),
         M::EC_EDWARDS_KEY_PAIR_GEN => (M::EC_KEY_PAIR_GEN, Some(Quirk::VendorEddsa)),

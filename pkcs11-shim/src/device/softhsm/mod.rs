@@ -1,4 +1,5 @@
-//! Imitates SoftHSM's library in SoftHSM mode. The slots and tokens of that mode are in `token_directory`.
+//! Imitates SoftHSM's library in SoftHSM mode, in which the module is installed as a replacement for that
+//! library. `token_directory` manages the slots and tokens of this mode.
 
 pub(super) mod identity;
 mod strict;
@@ -37,10 +38,11 @@ const RECENT_MECHANISMS: [u64; 11] = [
     ck::CKM_PUB_KEY_FROM_PRIV_KEY,
 ];
 
-/// The device of a slot in SoftHSM mode. The rules for SoftHSM's objects are in the nodes.
+/// The device of a slot in SoftHSM mode. SoftHSM's rules for objects are enforced by the nodes.
 ///
-/// If the slot has the twin of another device, that twin determines the behavior, and only SoftHSM's names
-/// and the `slots.mechanisms` setting still apply.
+/// The slot may also have a *twin*, the imitation of a probed device. In strict mode, that device is SoftHSM
+/// itself. If it's another device, the twin determines the behavior, and only SoftHSM's names and the
+/// `slots.mechanisms` setting of `softhsm2.conf` still apply.
 pub(super) struct SoftHsm {
     pub(super) directory: DirectorySlot,
     pub(super) twin: Option<Arc<TwinDevice>>,
@@ -56,8 +58,8 @@ impl Device for SoftHsm {
         identity::describe_token(info, |info| self.inner().describe_token(module, slot, info));
     }
 
-    fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
-        let mut listed = self.inner().mechanisms(node_mechanisms);
+    fn mechanism_list(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
+        let mut listed = self.inner().mechanism_list(node_mechanisms);
         listed.retain(|entry| self.is_listed(MechanismType(entry.kind)));
 
         if let Some(filter) = &self.directory.config().mechanisms {
@@ -66,13 +68,17 @@ impl Device for SoftHsm {
         listed
     }
 
-    fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
-        let mut entry = self.inner().mechanism(node_mechanisms, kind)?;
+    fn mechanism_info(
+        &self,
+        node_mechanisms: &[MechanismEntry],
+        kind: MechanismType,
+    ) -> Result<MechanismEntry> {
+        let mut entry = self.inner().mechanism_info(node_mechanisms, kind)?;
         if self.twin.is_some() {
             return Ok(entry);
         }
 
-        // SoftHSM mode accepts smaller keys than the mechanism table states.
+        // SoftHSM mode accepts smaller keys than the mechanism table states, so report the lower minimum.
         match kind.spec().and_then(|spec| spec.key_type) {
             Some(KeyType::Rsa) => entry.min_key = leniency::min_rsa_bits().into(),
             Some(key_type @ (KeyType::Dsa | KeyType::Dh)) => {
@@ -83,7 +89,8 @@ impl Device for SoftHsm {
         Ok(entry)
     }
 
-    /// Applies the `slots.mechanisms` setting. As in SoftHSM, it restricts only the functions that use a key.
+    /// Applies the `slots.mechanisms` setting. As in SoftHSM, it restricts only the functions that use a key,
+    /// and doesn't restrict RSA encryption.
     fn check(&self, call: &Call<'_>, _target: Target<'_>) -> Result<()> {
         if let Some(filter) = &self.directory.config().mechanisms
             && let Some(mechanism) = call.mechanism()
@@ -100,7 +107,7 @@ impl Device for SoftHsm {
     fn run(&self, call: &Call<'_>, target: Target<'_>, body: Body<'_>) -> Result<()> {
         self.check(call, target)?;
 
-        let result = token::with_change_notice(target.slot, call.function(), || {
+        let result = token::run_with_change_warnings(target.slot, call.function(), || {
             if !self.is_strict(target.slot) {
                 return self.inner().run(call, target, body);
             }
@@ -116,19 +123,19 @@ impl Device for SoftHsm {
         if self.is_strict(session.slot()) {
             strict::check_request(session, request)?;
 
-            // Two kinds of request bypass the twin. Attribute values come from the nodes, which have
-            // SoftHSM's exact values. And the twin was probed as a normal user, so its answers don't hold for
-            // the SO.
+            // Two kinds of requests bypass the twin. The nodes already return SoftHSM's exact attribute
+            // values. And the twin describes what SoftHSM does for a normal user, which doesn't hold for the
+            // security officer.
             if matches!(request, Request::GetAttributes { .. }) || session.slot().role() == Some(Role::Admin)
             {
-                let mut reply = session.send_unchanged(request, options)?;
+                let mut reply = session.send_without_device(request, options)?;
                 strict::hide_attributes(session.slot(), request, &mut reply.response);
                 return Ok(reply);
             }
         }
 
         self.inner().send(session, request, options).map_err(|error| match (request, error.code) {
-            // SoftHSM has no specific code for a derivation with too little data.
+            // If a derivation has too little data, SoftHSM returns only a generic error.
             (Request::Derive { .. }, ReturnCode::DATA_LEN_RANGE) if imitates_softhsm(session.slot()) => {
                 Error { code: ReturnCode::FUNCTION_FAILED, ..error }
             }
@@ -136,8 +143,9 @@ impl Device for SoftHsm {
         })
     }
 
-    /// SoftHSM keeps an operation active after a null pointer, and a digest active after an unusable key.
-    fn keeps_operation(&self, code: ReturnCode, has_key: bool) -> bool {
+    /// SoftHSM keeps any operation active after a null pointer. It also keeps a digest active after
+    /// `C_DigestKey` has rejected the key.
+    fn keeps_operation_after_error(&self, code: ReturnCode, has_key: bool) -> bool {
         let is_key_error = matches!(code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::KEY_INDIGESTIBLE);
         code == ReturnCode::ARGUMENTS_BAD || (is_key_error && !has_key)
     }
@@ -168,8 +176,8 @@ impl SoftHsm {
             return false;
         }
 
-        // Test suites treat post-quantum mechanisms as the sign of a newer SoftHSM, and then need keys that
-        // their setup hasn't created.
+        // Post-quantum mechanisms are hidden by default too. Test suites treat them as the sign of a newer
+        // SoftHSM, and then need keys that their setup hasn't created.
         let is_post_quantum = kind.spec().is_some_and(|spec| {
             matches!(
                 spec.algorithm.family(),

@@ -1,4 +1,7 @@
-//! The checks of `strongroom softhsm on --strict` that a twin's file can't express. They follow SoftHSM 2.6.
+//! The additional checks of `strongroom softhsm on --strict`, which follow SoftHSM 2.6.
+//!
+//! Most of SoftHSM's behavior in that mode comes from a *twin file*, which lists the results of probing
+//! SoftHSM. This file has the rules that a twin file can't express.
 
 use strongroom_client::{ReconnectPolicy, Route};
 use strongroom_model::function::Stage;
@@ -20,6 +23,13 @@ const READ_ONLY: [A; 6] =
 /// The attributes that `C_CopyObject` accepts, but `C_SetAttributeValue` rejects.
 const ONLY_IN_COPIES: [A; 4] = [A::TOKEN, A::PRIVATE, A::MODIFIABLE, A::DESTROYABLE];
 
+/// The two functions that apply a template to an existing object.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ChangeKind {
+    SetAttributes,
+    Copy,
+}
+
 /// The state of an object that decides which of its attributes can still change.
 struct Protection {
     is_sensitive: bool,
@@ -28,7 +38,7 @@ struct Protection {
 
 /// Rejects a call whose mechanism or key SoftHSM wouldn't accept.
 pub(super) fn check_call(slot: &Slot, call: &Call<'_>) -> Result<()> {
-    if call.mechanism().and_then(RawMechanism::oaep).is_some_and(|oaep| !oaep.pSourceData.is_null()) {
+    if call.mechanism().and_then(RawMechanism::oaep_params).is_some_and(|oaep| !oaep.pSourceData.is_null()) {
         return Err(rejection(ReturnCode::ARGUMENTS_BAD, "OAEP with pSourceData"));
     }
 
@@ -78,8 +88,10 @@ pub(super) fn check_request(session: &Session, request: &Request) -> Result<()> 
             check_derived_len(mechanism, template)?;
             check_new_object(slot, template, template_key_type(template))
         }
-        Request::SetAttributes { handle, template } => check_change(session, *handle, template, false),
-        Request::Copy { handle, template } => check_change(session, *handle, template, true),
+        Request::SetAttributes { handle, template } => {
+            check_change(session, *handle, template, ChangeKind::SetAttributes)
+        }
+        Request::Copy { handle, template } => check_change(session, *handle, template, ChangeKind::Copy),
         Request::Wrap { key, .. } => check_wrappable(slot, *key),
         _ => Ok(()),
     }
@@ -98,12 +110,15 @@ pub(super) fn hide_attributes(slot: &Slot, request: &Request, response: &mut Res
     }
 }
 
+/// Checks the template of a new object. If `CKA_PRIVATE` is missing, SoftHSM treats all objects but public
+/// keys and certificates as private, so they need a login.
 fn check_new_object(slot: &Slot, template: &Attributes, key_type: Option<KeyType>) -> Result<()> {
     let class = template_class(template);
-    let is_complete = class.is_some() || key_type.is_some();
+    // A template with neither a class nor a key type is left for the node to reject.
+    let is_kind_known = class.is_some() || key_type.is_some();
     let is_public_by_default = matches!(class, Some(ObjectClass::PublicKey | ObjectClass::Certificate));
 
-    if slot.role().is_none() && is_complete && !is_public_by_default && !template.contains(A::PRIVATE) {
+    if slot.role().is_none() && is_kind_known && !is_public_by_default && !template.contains(A::PRIVATE) {
         return Err(rejection(
             ReturnCode::USER_NOT_LOGGED_IN,
             "an object without a login and without CKA_PRIVATE",
@@ -136,19 +151,19 @@ fn check_wrappable(slot: &Slot, key: Handle) -> Result<()> {
     Ok(())
 }
 
-/// Checks the template of `C_CopyObject` if `is_copy`, and otherwise the template of `C_SetAttributeValue`.
-fn check_change(session: &Session, handle: Handle, template: &Attributes, is_copy: bool) -> Result<()> {
-    // If the object doesn't exist, the request proceeds so that the node reports the error.
+/// Checks the template of `C_SetAttributeValue` or `C_CopyObject`.
+fn check_change(session: &Session, handle: Handle, template: &Attributes, kind: ChangeKind) -> Result<()> {
+    // If the object doesn't exist or isn't a key, the request proceeds, and the node decides.
     let Ok(object) = session.slot().key_info(handle) else { return Ok(()) };
     let protection = fetch_protection(session, handle)?;
 
     check_attribute_types(template, object.key_type)?;
-    if is_copy && object.private && template.bool(A::PRIVATE) == Some(false) {
+    if kind == ChangeKind::Copy && object.private && template.bool(A::PRIVATE) == Some(false) {
         return Err(rejection(ReturnCode::TEMPLATE_INCONSISTENT, "a public copy of a private object"));
     }
 
     for (attribute, _) in template.iter() {
-        if is_read_only(attribute, &object, &protection, is_copy) {
+        if is_read_only(attribute, &object, &protection, kind) {
             return Err(rejection(ReturnCode::ATTRIBUTE_READ_ONLY, &format!("a change of {attribute}")));
         }
     }
@@ -166,9 +181,9 @@ fn fetch_protection(session: &Session, handle: Handle) -> Result<Protection> {
     })
 }
 
-fn is_read_only(attribute: A, object: &ObjectInfo, protection: &Protection, is_copy: bool) -> bool {
+fn is_read_only(attribute: A, object: &ObjectInfo, protection: &Protection, kind: ChangeKind) -> bool {
     if ONLY_IN_COPIES.contains(&attribute) {
-        return !is_copy;
+        return kind == ChangeKind::SetAttributes;
     }
 
     match attribute {
@@ -191,7 +206,7 @@ fn check_attribute_types(template: &Attributes, key_type: Option<KeyType>) -> Re
     Ok(())
 }
 
-/// Returns whether SoftHSM's keys of this type don't have the attribute, although the nodes accept it.
+/// Returns whether the attribute is missing from SoftHSM's keys of this type, although the nodes accept it.
 fn is_missing_in_softhsm(attribute: A, key_type: Option<KeyType>) -> bool {
     match attribute {
         A::VALUE_LEN => matches!(key_type, Some(KeyType::Des | KeyType::Des2 | KeyType::Des3)),

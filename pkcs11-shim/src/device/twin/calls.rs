@@ -1,4 +1,7 @@
 //! Checks a call's function, mechanism and data against the slot's twin, before the function's body runs.
+//!
+//! A *twin* imitates a real device. It holds the device's *answers*: the results that `strongroom probe` got
+//! when it tried each case on the device. A [`Rejection`] is an answer that makes a call fail.
 
 use cryptoki_sys::CKF_RW_SESSION;
 use strongroom_model::function::Stage;
@@ -6,15 +9,15 @@ use strongroom_model::{Function, Mechanism, MechanismType, ObjectInfo, Result};
 use strongroom_twin::{Keyword, Operation, Question, Rejection, Subject};
 
 use super::TwinDevice;
-use crate::abi::params::message::{Generator, MessageParams};
+use crate::abi::params::message::{Generator, MessageParams, UNDECLARED_LEN};
 use crate::abi::{Call, RawMechanism};
 use crate::device::{Body, Target, is_required_by_version_3};
 use crate::operations::end_after_failure;
 use crate::session::Session;
 use crate::sync::lock;
 
-/// The rejections that a device reports only at the call after an `Init` function, each with that `Init`
-/// function.
+/// The rejections that a device reports not in an `Init` function, but in the operation's next call. Each is
+/// paired with the `Init` function that started the operation.
 pub(crate) type DeferredRejections = Vec<(Function, Rejection)>;
 
 /// A call from the application that a twin is checking.
@@ -28,10 +31,11 @@ impl CheckedCall<'_> {
     /// Runs the body of an entry point, unless the twin rejects the call.
     pub(super) fn run(&self, body: Body<'_>) -> Result<()> {
         let function = self.call.function();
+        // The device doesn't have this function, but applications may depend on it, so skip the twin.
         if is_required_by_version_3(function) && self.device.has_version_2() {
             return body();
         }
-        self.enforce(self.device.twin.check_function(function, |situation| self.is_in(situation)))?;
+        self.enforce(self.device.twin.check_function(function, |situation| self.is_in_situation(situation)))?;
 
         let body =
             &mut || body().map_err(|error| self.device.translate_error(Subject::Function(function), error));
@@ -51,9 +55,13 @@ impl CheckedCall<'_> {
     fn open_session(&self, body: Body<'_>) -> Result<()> {
         let _open_session_guard = lock(&self.device.open_session_lock);
         let is_read_write = self.call.flags() & CKF_RW_SESSION != 0;
-        let (read_only, read_write) = self.target.slot.login_state.sessions();
+        let open = self.target.slot.login_state.sessions();
 
-        self.device.enforce(self.device.twin.check_new_session(is_read_write, read_only, read_write))?;
+        self.device.enforce(self.device.twin.check_new_session(
+            is_read_write,
+            open.read_only,
+            open.read_write,
+        ))?;
         body()
     }
 
@@ -72,19 +80,20 @@ impl CheckedCall<'_> {
         // A message-based operation stays active after an error, so deferring a rejection to its first
         // message would let all later messages pass.
         let can_defer = function.stage() == Stage::Init && !function.is_for_messages();
-        let (later, now): (Vec<_>, Vec<_>) =
+        let (deferred, immediate): (Vec<_>, Vec<_>) =
             rejections.into_iter().partition(|rejection| rejection.is_later && can_defer);
-        self.device.enforce(now)?;
+        self.device.enforce(immediate)?;
 
         if let Err(error) = body() {
-            // No later call will follow, so the deferred rejections apply to this call.
-            self.device.enforce(later)?;
+            // The operation hasn't started and has no next call, so the deferred rejections apply now.
+            self.device.enforce(deferred)?;
             return Err(self.device.translate_error(subject, error));
         }
 
-        let mut deferred = lock(&session.deferred);
-        deferred.retain(|(init, _)| *init != function);
-        deferred.extend(later.into_iter().map(|rejection| (function, rejection)));
+        // Replace any rejections that an earlier operation of the same kind has left.
+        let mut pending = lock(&session.deferred_rejections);
+        pending.retain(|(init, _)| *init != function);
+        pending.extend(deferred.into_iter().map(|rejection| (function, rejection)));
         Ok(())
     }
 
@@ -96,9 +105,9 @@ impl CheckedCall<'_> {
         rejections.extend(twin.check_key(Subject::Use(operation, mechanism.kind()), || self.key_info()));
 
         let is_init = self.call.function().stage() == Stage::Init;
-        if is_init && operation.uses_key() && self.is_in(Keyword::DuringSearch) {
-            // The probe tests this case only with a digest, which needs no key. The answer holds for all
-            // operations.
+        if is_init && operation.uses_key() && self.is_in_situation(Keyword::DuringSearch) {
+            // The probe starts only a digest during a search, because a digest needs no key. Its answer for
+            // `C_DigestInit` therefore stands for all operations.
             rejections
                 .extend(twin.rejection(Subject::Function(Function::C_DigestInit), Keyword::DuringSearch));
         }
@@ -110,7 +119,7 @@ impl CheckedCall<'_> {
         let mut rejections = Vec::new();
         let mut first_subject = None;
         for &init in self.call.function().continues() {
-            // If the operation isn't active, the body reports that.
+            // If the operation isn't active, skip the twin, and let the body report the error.
             let Some(active) = lock(&session.operations).started_by(init) else { return body() };
             let Some(operation) = init.operation() else { return body() };
             first_subject.get_or_insert(Subject::Use(operation, active.mechanism));
@@ -164,14 +173,15 @@ impl CheckedCall<'_> {
         if let Ok(parsed) = mechanism.parse() {
             rejections.extend(twin.check_parameters(operation, &parsed.mechanism));
         }
-        if mechanism.oaep().is_some_and(|oaep| oaep.source == 0) {
+        // A `source` of 0 is lost in parsing, but some devices reject it.
+        if mechanism.oaep_params().is_some_and(|oaep| oaep.source == 0) {
             rejections.extend(twin.rejection(Subject::Use(operation, kind), Keyword::NoSource));
         }
         rejections
     }
 
-    /// Checks the parameters of one message or wrapped key, by converting them to the mechanism's regular
-    /// parameters, for which the twin has answers.
+    /// Checks the parameters of one message or wrapped key. The twin has answers only for the mechanism's
+    /// regular parameters, such as `CK_GCM_PARAMS`, so the parameters are converted first.
     fn check_message(
         &self,
         operation: Operation,
@@ -181,7 +191,8 @@ impl CheckedCall<'_> {
     ) -> Vec<Rejection> {
         // The twin only needs to know whether there is associated data, not its content.
         let placeholder_aad: &[u8] = if has_aad { b"any" } else { b"" };
-        let params = message.to_params(message.nonce().unwrap_or_default(), placeholder_aad, 0);
+        let nonce = message.nonce().unwrap_or_default();
+        let params = message.to_regular_params(nonce, placeholder_aad, UNDECLARED_LEN);
         let mut rejections: Vec<_> =
             self.device.twin.check_parameters(operation, &Mechanism { kind, params }).collect();
 
@@ -218,7 +229,7 @@ impl CheckedCall<'_> {
 
     /// Returns whether the call is made in a situation for which a twin has separate answers, such as without
     /// a login or during a search.
-    fn is_in(&self, situation: Keyword) -> bool {
+    fn is_in_situation(&self, situation: Keyword) -> bool {
         let session = self.target.session;
         match situation {
             Keyword::LoggedOut => self.target.slot.role().is_none(),
@@ -240,6 +251,6 @@ impl CheckedCall<'_> {
 
 /// Removes and returns the rejections that `init` has deferred to the next call of its operation.
 fn take_deferred(session: &Session, init: Function) -> Vec<Rejection> {
-    let mut deferred = lock(&session.deferred);
+    let mut deferred = lock(&session.deferred_rejections);
     deferred.extract_if(.., |(function, _)| *function == init).map(|(_, rejection)| rejection).collect()
 }

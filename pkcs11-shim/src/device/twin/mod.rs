@@ -1,8 +1,9 @@
-//! Makes a slot imitate another device, from the answers that `strongroom probe` has recorded in a twin's
-//! file.
+//! Makes a slot a *twin*, which imitates another device. `strongroom probe` tries many cases (*questions*) on
+//! the real device, and records the results (*answers*) in a twin file.
 //!
-//! `crates/twin` makes the decisions, and this module describes each call to it. `calls` checks the function
-//! and the mechanism before a function's body runs. `requests` adapts the requests and responses of the body.
+//! `crates/twin` decides from those answers whether the device would reject a call, and this module describes
+//! each call to it. `calls` checks the function and the mechanism before a function's body runs. `requests`
+//! adapts the requests that the body sends to a node, and their responses.
 
 mod calls;
 mod requests;
@@ -34,12 +35,12 @@ use crate::{configuration, state, token_directory};
 /// The device of a slot that imitates a probed HSM.
 pub(crate) struct TwinDevice {
     twin: Arc<Twin>,
-    /// The name of the twin's file, for messages.
-    name: Arc<str>,
+    /// The name of the twin file, for messages.
+    file_name: Arc<str>,
     /// Whether rejections are only logged and recorded instead of enforced (`STRONGROOM_TWIN=report`).
-    only_reports: bool,
-    /// How this process has created its most recent objects. Attribute defaults depend on that.
-    created: Mutex<HashMap<Handle, Provenance>>,
+    is_report_mode: bool,
+    /// How this process has created its most recent objects, which determines their attributes' defaults.
+    provenances: Mutex<HashMap<Handle, Provenance>>,
     /// Held during `C_OpenSession`, so that two threads can't together exceed the device's session limit.
     open_session_lock: Mutex<()>,
 }
@@ -55,7 +56,7 @@ impl Device for TwinDevice {
     }
 
     /// Replaces the token's manufacturer, model, limits and capabilities with the device's. The label, the
-    /// serial number and the PIN flags stay the cluster's.
+    /// serial number and the PIN flags remain those of the cluster.
     fn describe_token(&self, _module: &Module, _slot: &Slot, info: &mut CK_TOKEN_INFO) {
         if let Some(Answer::Text(text)) = self.token_answer(Keyword::Manufacturer) {
             info.manufacturerID = padded(text);
@@ -79,13 +80,18 @@ impl Device for TwinDevice {
         info.flags = self.with_flag(info.flags, Keyword::PinPad, CKF_PROTECTED_AUTHENTICATION_PATH);
     }
 
-    fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
+    fn mechanism_list(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
         node_mechanisms.iter().filter_map(|entry| self.listed_entry(*entry)).collect()
     }
 
-    fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
+    fn mechanism_info(
+        &self,
+        node_mechanisms: &[MechanismEntry],
+        kind: MechanismType,
+    ) -> Result<MechanismEntry> {
         self.enforce(self.twin.rejection(Subject::Mechanisms, Question::Mechanism(kind)))?;
-        self.listed_entry(Plain.mechanism(node_mechanisms, kind)?).ok_or_else(|| unlisted_mechanism(kind))
+        self.listed_entry(Plain.mechanism_info(node_mechanisms, kind)?)
+            .ok_or_else(|| unlisted_mechanism(kind))
     }
 
     fn run(&self, call: &Call<'_>, target: Target<'_>, body: Body<'_>) -> Result<()> {
@@ -107,23 +113,23 @@ impl Device for TwinDevice {
 }
 
 impl TwinDevice {
-    /// Loads the twin that a cluster's configuration names, if any.
+    /// Loads the twin that a cluster's configuration specifies, if any.
     ///
     /// # Errors
     ///
-    /// `CKR_GENERAL_ERROR` if the twin's file or `STRONGROOM_TWIN` is invalid. There is no fallback, because
+    /// `CKR_GENERAL_ERROR` if the twin file or `STRONGROOM_TWIN` is invalid. There is no fallback, because
     /// tests that silently ran with the `standard` profile would prove nothing.
     pub(crate) fn load(config: &ClusterConfig) -> Result<Option<Self>> {
         let Some(path) = &config.twin else { return Ok(None) };
-        let only_reports = match process_log::variable("STRONGROOM_TWIN") {
+        let is_report_mode = match process_log::variable("STRONGROOM_TWIN") {
             None => false,
             Some(mode) if mode == "report" => true,
-            Some(_) => return Err(load_error("STRONGROOM_TWIN must be `report`, or empty".to_owned())),
+            Some(_) => return Err(print_load_error("STRONGROOM_TWIN must be `report`, or empty".to_owned())),
         };
 
         let twin = Answers::read(path).and_then(|answers| Twin::new(answers, config.weak_defaults));
         let twin = twin.map_err(|error| {
-            load_error(format!(
+            print_load_error(format!(
                 "{} can't be used: {error}. `strongroom up --profile FILE` replaces a twin's file",
                 path.display()
             ))
@@ -137,21 +143,22 @@ impl TwinDevice {
 
         Ok(Some(Self {
             twin: Arc::new(twin),
-            name: path.file_name().unwrap_or_default().to_string_lossy().into(),
-            only_reports,
-            created: Mutex::default(),
+            file_name: path.file_name().unwrap_or_default().to_string_lossy().into(),
+            is_report_mode,
+            provenances: Mutex::default(),
             open_session_lock: Mutex::default(),
         }))
     }
 
     /// Copies the device for a forked child, with new locks.
     pub(crate) fn for_forked_child(&self) -> Self {
-        let created = self.created.try_lock().map(|created| created.clone()).unwrap_or_default();
+        let provenances =
+            self.provenances.try_lock().map(|provenances| provenances.clone()).unwrap_or_default();
         Self {
             twin: self.twin.clone(),
-            name: self.name.clone(),
-            only_reports: self.only_reports,
-            created: Mutex::new(created),
+            file_name: self.file_name.clone(),
+            is_report_mode: self.is_report_mode,
+            provenances: Mutex::new(provenances),
             open_session_lock: Mutex::default(),
         }
     }
@@ -171,8 +178,8 @@ impl TwinDevice {
         }
     }
 
-    /// Sets or clears `flag` according to the device's answer for `keyword`. Without an answer, keeps the
-    /// flag.
+    /// Sets or clears `flag` according to the device's answer for `keyword`. Without an answer, returns
+    /// `flags` unchanged.
     fn with_flag(&self, flags: CK_FLAGS, keyword: Keyword, flag: CK_FLAGS) -> CK_FLAGS {
         match self.token_answer(keyword) {
             Some(Answer::Bool(true)) => flags | flag,
@@ -185,7 +192,7 @@ impl TwinDevice {
         matches!(self.token_answer(Keyword::Cryptoki), Some(Answer::Version(2, _)))
     }
 
-    /// Returns the device's answer for a keyword in the `token` table of the twin's file.
+    /// Returns the device's answer for a keyword in the `token` table of the twin file.
     fn token_answer(&self, keyword: Keyword) -> Option<&Answer> {
         self.twin.answers().effective(Subject::Token, keyword.into())
     }
@@ -194,25 +201,26 @@ impl TwinDevice {
     fn enforce(&self, rejections: impl IntoIterator<Item = Rejection>) -> Result<()> {
         for rejection in rejections {
             let message = self.report(rejection);
-            if !self.only_reports {
+            if !self.is_report_mode {
                 return Err(Error::new(rejection.code, message));
             }
         }
         Ok(())
     }
 
-    /// Replaces an error's code with the code that the device returns for the same mistake.
+    /// Replaces an error's code with the code that the device returns for the same mistake. In report mode,
+    /// only reports the difference.
     fn translate_error(&self, subject: Subject, error: Error) -> Error {
         let Some(rejection) = self.twin.recode(subject, error.code) else { return error };
         self.report(rejection);
-        if self.only_reports { error } else { Error { code: rejection.code, ..error } }
+        if self.is_report_mode { error } else { Error { code: rejection.code, ..error } }
     }
 
     /// Writes a rejection to the log and to the recording, and returns its message.
     #[cold]
     fn report(&self, rejection: Rejection) -> String {
-        let message = format!("{}:{}: {rejection}", self.name, rejection.line);
-        let verb = if self.only_reports { "would refuse" } else { "refuses" };
+        let message = format!("{}:{}: {rejection}", self.file_name, rejection.line);
+        let verb = if self.is_report_mode { "would refuse" } else { "refuses" };
 
         log::write(Level::Warn, format_args!("the twin {verb}: {message}"));
         call_details::record_twin_rejection(&message);
@@ -220,8 +228,8 @@ impl TwinDevice {
     }
 }
 
-/// Returns the newest version of PKCS#11 among the slots' twins, if every slot has a twin that states a
-/// version.
+/// Returns the newest PKCS#11 version among the slots' twins. Returns `None` unless every slot has a twin
+/// that states a version.
 pub(crate) fn cryptoki_version() -> Option<(u8, u8)> {
     let versions = match state::module() {
         Ok(module) => slot_versions(&module)?,
@@ -230,7 +238,8 @@ pub(crate) fn cryptoki_version() -> Option<(u8, u8)> {
     versions.into_iter().max()
 }
 
-/// Returns the version that each slot's twin states, or `None` if a slot has no such twin.
+/// Returns the version that each slot's twin states, or `None` if a slot has no such twin. SoftHSM mode's
+/// spare slot has no token yet, so it's skipped.
 fn slot_versions(module: &Module) -> Option<Vec<(u8, u8)>> {
     let slots = module.slots().iter().filter(|slot| !slot.is_spare());
     slots.map(|slot| stated_version(slot.device_choice.twin()?.twin.answers())).collect()
@@ -239,6 +248,8 @@ fn slot_versions(module: &Module) -> Option<Vec<(u8, u8)>> {
 /// Reads the version of each cluster's twin from its file. Applications choose their interface before
 /// `C_Initialize`, when the twins aren't loaded yet.
 fn configured_versions() -> Option<Vec<(u8, u8)>> {
+    // In SoftHSM mode, the slots don't come from the configuration. So it's consulted only under
+    // `strongroom run` or `explore`, which set this variable.
     if token_directory::is_enabled() && process_log::variable(RUN_VARIABLE).is_none() {
         return None;
     }
@@ -260,7 +271,7 @@ fn stated_version(answers: &Answers) -> Option<(u8, u8)> {
 }
 
 /// Prints why a twin can't be loaded, and returns that message as a `CKR_GENERAL_ERROR`.
-fn load_error(message: String) -> Error {
+fn print_load_error(message: String) -> Error {
     process_log::report_to_user(format_args!("{message}"));
     Error::new(ReturnCode::GENERAL_ERROR, message)
 }

@@ -1,5 +1,8 @@
-//! Applies a twin to requests about objects: checks and adapts their templates, and the attributes in
-//! responses.
+//! Applies a *twin*, the imitation of a probed device, to requests about objects. The twin checks and adapts
+//! the templates in requests, and the attributes in responses.
+//!
+//! An attribute's value on the device can depend on the object's [`Provenance`]: how the object was created,
+//! and which attributes the application set. The cluster doesn't store that, so this process records it.
 
 use strongroom_client::{NodeResponse, ReconnectPolicy, Route, Search, SendOptions};
 use strongroom_model::{
@@ -25,7 +28,7 @@ struct NewObjects<'a> {
     /// The kind and the template of each object. A key pair has two.
     templates: Vec<(Kind, &'a mut Attributes)>,
     /// The attributes that the unwrapping key or the base key imposes on the new key.
-    inherited: Attributes,
+    imposed: Attributes,
 }
 
 impl TwinDevice {
@@ -41,28 +44,30 @@ impl TwinDevice {
             | Request::GenerateKey { .. }
             | Request::GeneratePair { .. }
             | Request::Unwrap { .. }
-            | Request::Derive { .. } => self.create(session, options, request.clone()),
-            Request::SetAttributes { .. } => self.change(session, options, request.clone(), Subject::Set),
-            Request::Copy { .. } => self.change(session, options, request.clone(), Subject::Copy),
-            Request::GetAttributes { handle, types } => self.read(session, options, *handle, types),
+            | Request::Derive { .. } => self.send_creation(session, options, request.clone()),
+            Request::SetAttributes { .. } => {
+                self.send_change(session, options, request.clone(), Subject::Set)
+            }
+            Request::Copy { .. } => self.send_change(session, options, request.clone(), Subject::Copy),
+            Request::GetAttributes { handle, types } => self.send_read(session, options, *handle, types),
             Request::Wrap { mechanism, key, .. } => {
                 if let Ok(key) = session.slot().key_info(*key) {
-                    self.check_target(Operation::Wrap, mechanism, Kind::new(key.class, key.key_type))?;
+                    self.check_wrap_target(Operation::Wrap, mechanism, Kind::new(key.class, key.key_type))?;
                 }
-                session.send_unchanged(request, options)
+                session.send_without_device(request, options)
             }
-            _ => session.send_unchanged(request, options),
+            _ => session.send_without_device(request, options),
         }
     }
 
     /// Sends a request that creates objects, with the device's defaults in its templates.
-    fn create(
+    fn send_creation(
         &self,
         session: &Session,
         options: SendOptions<'_>,
         mut request: Request,
     ) -> Result<NodeResponse> {
-        let NewObjects { origin, mut templates, inherited } = self.new_objects(session, &mut request)?;
+        let NewObjects { origin, mut templates, imposed } = self.new_objects(session, &mut request)?;
         self.enforce(self.twin.check_creation(origin, &templates, |index, question| {
             let (kind, template) = &templates[index];
             applies_to_new_object(question, session, kind.class, template)
@@ -71,19 +76,20 @@ impl TwinDevice {
         let mut provenances = Vec::new();
         for (kind, template) in &mut templates {
             provenances.push(Provenance { origin, given: attribute_types(template).collect() });
-            self.twin.adapt_creation(origin, *kind, template, &inherited);
+            self.twin.adapt_creation(origin, *kind, template, &imposed);
         }
 
-        let reply = session.send_unchanged(&request, options)?;
+        let reply = session.send_without_device(&request, options)?;
         for (object, provenance) in reply.response.objects().zip(provenances) {
             self.record_provenance(object.handle, provenance);
         }
         Ok(reply)
     }
 
-    /// Describes the objects that a request creates. Fails if the device can't unwrap such a key.
+    /// Describes the objects that a request creates. For an unwrap request, also checks that the device can
+    /// unwrap this kind of key.
     fn new_objects<'a>(&self, session: &Session, request: &'a mut Request) -> Result<NewObjects<'a>> {
-        let mut inherited = Attributes::new();
+        let mut imposed = Attributes::new();
         let (origin, templates) = match request {
             Request::Create { template } => {
                 (Origin::Create, vec![with_kind(template, ObjectClass::SecretKey, None)])
@@ -99,12 +105,12 @@ impl TwinDevice {
             }
             Request::Unwrap { mechanism, unwrapping, template, .. } => {
                 let (kind, template) = with_kind(template, ObjectClass::SecretKey, None);
-                self.check_target(Operation::Unwrap, mechanism, kind)?;
-                inherited = imposed_template(session, *unwrapping, A::UNWRAP_TEMPLATE);
+                self.check_wrap_target(Operation::Unwrap, mechanism, kind)?;
+                imposed = imposed_template(session, *unwrapping, A::UNWRAP_TEMPLATE);
                 (Origin::Unwrap, vec![(kind, template)])
             }
             Request::Derive { base, template, .. } => {
-                inherited = imposed_template(session, *base, A::DERIVE_TEMPLATE);
+                imposed = imposed_template(session, *base, A::DERIVE_TEMPLATE);
                 (
                     Origin::Derive,
                     vec![with_kind(template, ObjectClass::SecretKey, Some(KeyType::GenericSecret))],
@@ -112,11 +118,11 @@ impl TwinDevice {
             }
             _ => unreachable!("`send_adapted` passes only these requests"),
         };
-        Ok(NewObjects { origin, templates, inherited })
+        Ok(NewObjects { origin, templates, imposed })
     }
 
     /// Sends a request that changes or copies an object, without the attributes that the device ignores.
-    fn change(
+    fn send_change(
         &self,
         session: &Session,
         options: SendOptions<'_>,
@@ -135,8 +141,8 @@ impl TwinDevice {
                 .into_object()?;
         let kind = Kind::new(object.class, object.key_type);
 
-        // `C_CopyObject` adds the source's `CKA_TOKEN` to the template. That isn't a change, so the attribute
-        // is hidden from the twin and restored afterward.
+        // If the template of `C_CopyObject` has no `CKA_TOKEN`, the module adds the source's value. That
+        // isn't a change, so the attribute is hidden from the twin and restored afterward.
         let keeps_token_flag = is_copy && template.bool(A::TOKEN) == Some(object.token);
         if keeps_token_flag {
             template.remove(A::TOKEN);
@@ -148,7 +154,7 @@ impl TwinDevice {
         }
 
         let reply = session
-            .send_unchanged(&request, options)
+            .send_without_device(&request, options)
             .map_err(|error| self.translate_error(self.twin.change_subject(change, kind), error))?;
         if let Some(provenance) = provenance {
             let resulting_handle = reply.response.objects().next().map_or(handle, |object| object.handle);
@@ -158,19 +164,19 @@ impl TwinDevice {
     }
 
     /// Reads attributes, and replaces the results with those that the device would return.
-    fn read(
+    fn send_read(
         &self,
         session: &Session,
         options: SendOptions<'_>,
         handle: Handle,
         requested: &[A],
     ) -> Result<NodeResponse> {
-        // The twin needs further attributes to classify the object. They're added to the same request, so
+        // The twin needs additional attributes to classify the object. They're added to the same request, so
         // that a fault plan sees the same number of requests as without a twin.
         let additional = Object::SELECTORS.into_iter().filter(|attribute| !requested.contains(attribute));
         let types: Vec<_> = requested.iter().copied().chain(additional).collect();
         let request = Request::GetAttributes { handle, types: types.clone() };
-        let mut reply = session.send_unchanged(&request, options)?;
+        let mut reply = session.send_without_device(&request, options)?;
         let Response::Answers(results) = &mut reply.response else { return Err(UnexpectedResponse.into()) };
 
         let classifying = classifying_attributes(&types, results);
@@ -194,7 +200,7 @@ impl TwinDevice {
             Some(Reading::Rejected(rejection)) => rejection,
         };
 
-        // In report mode, `enforce` succeeds, and the cluster's result stays.
+        // In report mode, `enforce` only logs the rejection, and the cluster's result is returned unchanged.
         let Err(error) = self.enforce([rejection]) else { return Ok(()) };
         // A sensitive or missing attribute affects only its own result. Any other code fails the whole call.
         *result = match rejection.code {
@@ -206,12 +212,12 @@ impl TwinDevice {
     }
 
     /// Checks that the device can wrap or unwrap this kind of key with the mechanism.
-    fn check_target(&self, operation: Operation, mechanism: &Mechanism, target: Kind) -> Result<()> {
+    fn check_wrap_target(&self, operation: Operation, mechanism: &Mechanism, target: Kind) -> Result<()> {
         self.enforce(self.twin.rejection(Subject::Use(operation, mechanism.kind), Question::Target(target)))
     }
 
     fn provenance(&self, handle: Handle) -> Option<Provenance> {
-        lock(&self.created).get(&handle).cloned()
+        lock(&self.provenances).get(&handle).cloned()
     }
 
     /// Returns an object's provenance, with the attributes in `template` counted as set by the application.
@@ -223,24 +229,24 @@ impl TwinDevice {
     }
 
     fn record_provenance(&self, handle: Handle, provenance: Provenance) {
-        let mut created = lock(&self.created);
-        if created.len() >= MAX_PROVENANCES {
-            created.clear();
+        let mut provenances = lock(&self.provenances);
+        if provenances.len() >= MAX_PROVENANCES {
+            provenances.clear();
         }
-        created.insert(handle, provenance);
+        provenances.insert(handle, provenance);
     }
 }
 
-/// Sends a request that only the device needs, and that the application hasn't caused directly. The request
-/// carries no session, so it can't consume the fault that a fault plan has for the application's call.
+/// Sends an auxiliary request that the device needs for its own checks. The request carries no session, so it
+/// can't consume a fault that a fault plan has scheduled for the application's call.
 pub(in crate::device) fn send_internal(
     session: &Session,
     request: &Request,
     route: Route,
-    retry: ReconnectPolicy,
+    reconnect: ReconnectPolicy,
 ) -> Result<Response> {
     let request = session.slot().to_cluster_request(request)?;
-    let options = SendOptions { route, reconnect: retry, ..SendOptions::default() };
+    let options = SendOptions { route, reconnect, ..SendOptions::default() };
     Ok(session.client().send(&request, options)?.response)
 }
 
@@ -256,8 +262,8 @@ fn with_kind(
     (Kind::new(class, key_type), template)
 }
 
-/// Returns whether the situation in a twin's question applies to a new object: the user is logged out, the
-/// session is read-only, or another object of the class has the same value for an attribute.
+/// Returns whether a new object is in the situation that `question` describes. The situations are: the user
+/// is logged out, the session is read-only, or another object of the class has the same attribute value.
 fn applies_to_new_object(
     question: Question,
     session: &Session,
@@ -292,7 +298,7 @@ fn object_exists(session: &Session, template: Attributes) -> bool {
     let mut search = Search::new(session.client(), template);
     while search.has_more()
         && let Ok(found) =
-            search.fetch_page(|request, route, retry| send_internal(session, request, route, retry))
+            search.fetch_page(|request, route, reconnect| send_internal(session, request, route, reconnect))
     {
         if !found.is_empty() {
             return true;
@@ -301,7 +307,7 @@ fn object_exists(session: &Session, template: Attributes) -> bool {
     false
 }
 
-/// Picks the values of the attributes by which a twin classifies an object out of a node's results.
+/// Extracts from a node's results the attributes by which a twin classifies an object.
 fn classifying_attributes(types: &[A], results: &[AttributeResult]) -> Attributes {
     let results =
         types.iter().copied().zip(results).filter(|(attribute, _)| Object::SELECTORS.contains(attribute));

@@ -13,8 +13,8 @@ const STREAMED: [CipherLengths; 9] = [
     CipherLengths::Bytes,
     CipherLengths::Stealing { held: AES_BLOCK },
     CipherLengths::Stealing { held: AES_BLOCK + 1 },
-    CipherLengths::Tagged { tag: 16 },
-    CipherLengths::Sealed { tag: 12, declared_len: None },
+    CipherLengths::Gcm { tag: 16 },
+    CipherLengths::BufferedAead { tag: 12, declared_len: None },
 ];
 
 fn key(key_type: KeyType, size: u32) -> ObjectInfo {
@@ -40,17 +40,17 @@ fn exact(size: Result<OutputLen>) -> usize {
 
 #[test]
 fn signatures_are_as_long_as_the_key_says() {
-    let rsa = |bits| signature(Algorithm::RsaPss, &key(KeyType::Rsa, bits)).unwrap();
+    let rsa = |bits| signature_len(Algorithm::RsaPss, &key(KeyType::Rsa, bits)).unwrap();
     assert_eq!([rsa(1024), rsa(2048), rsa(2049)], [128, 256, 257]);
-    let ec = |bits| signature(Algorithm::Ecdsa, &key(KeyType::Ec, bits)).unwrap();
+    let ec = |bits| signature_len(Algorithm::Ecdsa, &key(KeyType::Ec, bits)).unwrap();
     assert_eq!([ec(224), ec(256), ec(384), ec(521)], [56, 64, 96, 132]);
-    let eddsa = |bits| signature(Algorithm::Eddsa, &key(KeyType::EcEdwards, bits)).unwrap();
+    let eddsa = |bits| signature_len(Algorithm::Eddsa, &key(KeyType::EcEdwards, bits)).unwrap();
     assert_eq!([eddsa(255), eddsa(448)], [64, 114]);
     let mac = |kind: MechanismType, params| kind.spec().unwrap().mac_len(&params).unwrap();
     assert_eq!(mac(MechanismType::AES_CMAC, Params::None), 16);
     assert_eq!(mac(MechanismType::SHA384_HMAC, Params::None), 48);
     assert_eq!(mac(MechanismType::SHA384_HMAC_GENERAL, Params::MacLen(7)), 7);
-    assert!(signature(Algorithm::AesCbc, &key(KeyType::Aes, 32)).is_err());
+    assert!(signature_len(Algorithm::AesCbc, &key(KeyType::Aes, 32)).is_err());
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn every_mechanism_has_an_output_length() {
         }
         if row.purposes.contains(strongroom_model::ck::CKF_SIGN) {
             let mac = row.mac_len(&mechanism.params);
-            assert!(mac.is_some() || signature(row.algorithm, &key).is_ok(), "{}", row.name);
+            assert!(mac.is_some() || signature_len(row.algorithm, &key).is_ok(), "{}", row.name);
         }
     }
 }
@@ -114,8 +114,8 @@ fn lengths_of_secret_key_ciphers() {
     );
     assert!(CipherLengths::Padded(AES_BLOCK).single_part_len(DECRYPT, 0).is_err());
     assert!(CipherLengths::Blocks(AES_BLOCK).single_part_len(ENCRYPT, 17).is_err());
-    assert_eq!(exact(CipherLengths::Tagged { tag: 12 }.single_part_len(DECRYPT, 12)), 0);
-    assert!(CipherLengths::Tagged { tag: 16 }.single_part_len(DECRYPT, 15).is_err());
+    assert_eq!(exact(CipherLengths::Gcm { tag: 12 }.single_part_len(DECRYPT, 12)), 0);
+    assert!(CipherLengths::Gcm { tag: 16 }.single_part_len(DECRYPT, 15).is_err());
     assert_eq!(exact(CipherLengths::KeyWrap.single_part_len(ENCRYPT, 16)), 24);
     assert!(CipherLengths::KeyWrap.single_part_len(ENCRYPT, 8).is_err());
     assert_eq!(exact(CipherLengths::KeyWrapPad.single_part_len(ENCRYPT, 1)), 16);
@@ -129,7 +129,7 @@ fn absurd_lengths_are_refused() {
         CipherLengths::Padded(AES_BLOCK),
         CipherLengths::Bytes,
         CipherLengths::KeyWrapPad,
-        CipherLengths::Tagged { tag: 16 },
+        CipherLengths::Gcm { tag: 16 },
     ] {
         assert!(cipher.single_part_len(ENCRYPT, usize::MAX).is_err());
     }
@@ -160,6 +160,6 @@ fn decryption_with_padding_holds_back_a_block() {
     assert_eq!(CipherLengths::Padded(AES_BLOCK).update_len(DECRYPT, 16, 16), 16);
     assert_eq!(CipherLengths::Padded(AES_BLOCK).update_len(DECRYPT, 0, 32), 16);
     assert_eq!(CipherLengths::Padded(AES_BLOCK).final_len(DECRYPT, 32).unwrap(), OutputLen::at_most(16));
-    assert_eq!(CipherLengths::Tagged { tag: 16 }.update_len(DECRYPT, 0, 100), 0);
-    assert_eq!(exact(CipherLengths::Tagged { tag: 16 }.final_len(DECRYPT, 100)), 84);
+    assert_eq!(CipherLengths::Gcm { tag: 16 }.update_len(DECRYPT, 0, 100), 0);
+    assert_eq!(exact(CipherLengths::Gcm { tag: 16 }.final_len(DECRYPT, 100)), 84);
 }

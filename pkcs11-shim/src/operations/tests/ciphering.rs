@@ -4,7 +4,7 @@ use strongroom_model::{Handle, Hash, MechanismType, Params};
 
 use super::super::cipher::CipherOperation;
 use super::super::lengths::Direction;
-use super::super::stream::MAX_CHUNK;
+use super::super::stream::MAX_CHUNK_LEN;
 use super::world::{Buffer, World, input, mechanism, plain};
 use super::*;
 
@@ -79,7 +79,7 @@ fn parts_give_what_the_whole_gives() {
 fn more_than_a_message_holds_is_sent_in_parts() {
     let world = World::new();
     let key = world.aes();
-    let data = vec![0x42; 2 * MAX_CHUNK + 32];
+    let data = vec![0x42; 2 * MAX_CHUNK_LEN + 32];
     for (how, _) in aes_mechanisms() {
         let mut run = open(&world, Direction::Encrypt, &how, key);
         let mut encrypted = Buffer::of(data.len() + 16);

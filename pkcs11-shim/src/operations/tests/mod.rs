@@ -7,7 +7,7 @@ mod world;
 
 use strongroom_model::{Handle, Result, ReturnCode};
 
-use super::{ActiveOperation, Nodes, Progress, step};
+use super::{ActiveOperation, Nodes, Progress, step_operation};
 use crate::abi::OutBytes;
 use crate::abi::params::ParsedMechanism;
 use world::{Buffer, World};
@@ -24,7 +24,7 @@ impl<'a, T: ActiveOperation> Run<'a, T> {
     }
 
     fn step(&mut self, call: impl FnOnce(&mut T, &dyn Nodes) -> Result<Progress>) -> Result<()> {
-        step(&mut self.slot, self.world, |running| call(running, self.world))
+        step_operation(&mut self.slot, self.world, |running| call(running, self.world))
     }
 
     /// Asks for the length, offers a byte less, then just enough; returns the result. Shows that

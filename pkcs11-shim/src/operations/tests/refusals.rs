@@ -283,11 +283,13 @@ fn giving_up_ends_the_stream_on_the_node() {
     let ecb = CipherOperation::new(&world, Direction::Encrypt, plain(MechanismType::AES_ECB), aes).unwrap();
     let mut slot = Some(ecb);
     let mut room = Buffer::of(16);
-    step(&mut slot, &world, |running| running.update(&world, input(&[0; 16]), &room.out())).unwrap();
+    step_operation(&mut slot, &world, |running| running.update(&world, input(&[0; 16]), &room.out()))
+        .unwrap();
     let mut copy = slot.clone();
     init_operation(&mut slot, &world, None, |_| unreachable!()).unwrap();
     assert!(slot.is_none());
-    let late = step(&mut copy, &world, |running| running.update(&world, input(&[0; 16]), &room.out()));
+    let late =
+        step_operation(&mut copy, &world, |running| running.update(&world, input(&[0; 16]), &room.out()));
     assert_eq!(code(late), ReturnCode::OPERATION_NOT_INITIALIZED);
 }
 
@@ -307,9 +309,11 @@ fn a_child_goes_on_with_what_no_node_has_begun() {
         ..Operations::default()
     });
     let mut room = Buffer::of(16);
-    step(&mut operations.encrypt, &world, |running| running.update(&world, input(&[0; 16]), &room.out()))
-        .unwrap();
-    step(&mut operations.sign, &world, |running| running.update(&world, input(b"held"))).unwrap();
+    step_operation(&mut operations.encrypt, &world, |running| {
+        running.update(&world, input(&[0; 16]), &room.out())
+    })
+    .unwrap();
+    step_operation(&mut operations.sign, &world, |running| running.update(&world, input(b"held"))).unwrap();
     let child = operations.for_forked_child();
     assert!(child.encrypt.is_none());
     assert!(child.sign.is_some() && child.digest.is_some());
@@ -330,14 +334,14 @@ fn digests_take_readable_secret_keys_only() {
         panic!("no object");
     };
     let mut slot = Some(DigestOperation::new(&plain(MechanismType::SHA_1)).unwrap());
-    step(&mut slot, &world, |running| running.update_with_key(&world, readable.handle)).unwrap();
+    step_operation(&mut slot, &world, |running| running.update_with_key(&world, readable.handle)).unwrap();
     let mut room = Buffer::of(20);
-    step(&mut slot, &world, |running| running.finalize(&room.out())).unwrap();
+    step_operation(&mut slot, &world, |running| running.finalize(&room.out())).unwrap();
     assert_eq!(room.content()[..4], [0xa9, 0x99, 0x3e, 0x36]);
 
     for key in [world.rsa().1, world.secret()] {
         let mut slot = Some(DigestOperation::new(&plain(MechanismType::SHA_1)).unwrap());
-        let refused = step(&mut slot, &world, |running| running.update_with_key(&world, key));
+        let refused = step_operation(&mut slot, &world, |running| running.update_with_key(&world, key));
         assert_eq!(code(refused), ReturnCode::KEY_INDIGESTIBLE);
         assert!(slot.is_none());
     }

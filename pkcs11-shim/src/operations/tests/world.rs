@@ -140,7 +140,7 @@ impl World {
 }
 
 impl Nodes for World {
-    fn key(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
+    fn key_info(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
         // The module would have this in its cache, so it isn't counted.
         let uncounted = self.calls.load(Ordering::Relaxed);
         let response = self.call(Route::Of(handle), &Request::Object { handle });
@@ -151,8 +151,8 @@ impl Nodes for World {
         }
     }
 
-    fn fetch_key(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
-        self.key(handle)
+    fn fetch_key_info(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
+        self.key_info(handle)
     }
 
     fn is_authenticated_for(&self, key: Handle) -> bool {

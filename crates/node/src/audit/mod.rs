@@ -9,13 +9,13 @@
 //! other nodes committed, and `owner` those for actions of the daemon's owner. `journal` passes all events to
 //! the sink.
 
+mod audited_request;
 mod event;
 mod hsm_return;
 mod journal;
 pub mod opcode;
 mod owner;
 mod replicated;
-mod table;
 
 pub use event::{
     AuditSink, Beginning, Event, NODE_SESSION, beginning, end, log_damaged, log_expired, user_type,
@@ -24,5 +24,5 @@ pub use hsm_return::{HsmReturn, is_failed_login};
 pub use opcode::{CommandType, LogType, Opcode};
 pub use owner::OwnerAction;
 
+pub(crate) use audited_request::{AuditedRequest, Entry, Target};
 pub(crate) use journal::Journal;
-pub(crate) use table::{AuditedRequest, Entry, Target};

@@ -1,5 +1,8 @@
-//! The caller of a request. Decides which objects the caller can see and manage, and commits the caller's
-//! changes.
+//! The caller of a request. This module decides which objects the caller can see and manage, and commits the
+//! caller's changes.
+//!
+//! The rules depend on the cluster's profile (`standard`, `strict` or `cloudhsm`). A [`Quirk`] is one
+//! behavior of AWS CloudHSM that can be turned on or off with the `cloudhsm` profile.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -26,7 +29,8 @@ const MAX_COMMIT_ATTEMPTS: usize = 64;
 
 /// The client that sent a request, and the request's context.
 ///
-/// Each kind of request is handled by a method of this type, which is defined in the file of its subject.
+/// Each kind of request is handled by a method of this type. These methods are spread over the crate's
+/// modules by subject.
 #[derive(Clone, Copy)]
 pub(crate) struct Caller<'a> {
     pub(crate) node: &'a Node,
@@ -35,7 +39,7 @@ pub(crate) struct Caller<'a> {
     pub(crate) session: SessionId,
     /// The user who is logged in, if any.
     pub(crate) principal: Option<&'a Principal>,
-    /// The request's additions, such as unverified approvals and the ACL of a new key.
+    /// The optional parts of the request, such as unverified approvals and the ACL of a new key.
     pub(crate) extras: &'a Extras,
     /// The request's approvals, after the verification of their signatures.
     pub(crate) approvals: &'a VerifiedApprovals,
@@ -52,6 +56,14 @@ pub(crate) struct Located {
     pub(crate) object: Arc<StoredObject>,
     /// The revision that last wrote the object, or `None` for a session object or a built-in object.
     pub(crate) version: Option<Revision>,
+}
+
+impl Located {
+    /// Returns whether the object is stored in the cluster. This is `false` for session objects and built-in
+    /// objects.
+    pub(crate) fn is_token_object(&self) -> bool {
+        self.version.is_some()
+    }
 }
 
 /// The reason why a request's change wasn't committed.
@@ -88,7 +100,8 @@ impl<'a> Caller<'a> {
     }
 
     /// Finds an object that the caller can see. A hidden object causes the same error as an unused handle,
-    /// and takes the same time (docs/reference/attacks.md, A28).
+    /// and its lookup takes the same time, so the caller can't tell that it exists
+    /// (docs/reference/attacks.md, A28).
     ///
     /// Code that already holds the replica's lock must use [`Self::locate_in`], because a second read lock
     /// would deadlock with a waiting writer.
@@ -114,9 +127,11 @@ impl<'a> Caller<'a> {
                 found.map(|(_, object)| Located { object: Arc::new(object), version: None })
             }
             ObjectLocation::Cluster => {
-                self.require_single_records()?;
+                self.require_individual_records()?;
                 let replica = lock_replica();
                 let found = replica.object(handle).filter(|record| self.sees(&record.value));
+
+                // Any change may have deleted or hidden the object, so a miss depends on the latest revision.
                 self.staleness.observe(found.map_or(Revision::MAX, |record| record.version));
                 found.map(|record| Located {
                     object: Arc::clone(&record.value),
@@ -130,7 +145,8 @@ impl<'a> Caller<'a> {
         };
         let mut located = located.ok_or(ReturnCode::OBJECT_HANDLE_INVALID)?;
 
-        // A forecast must see the key with the default attributes that it would have got on CloudHSM.
+        // A forecast predicts whether CloudHSM would accept the request. It must therefore see the key with
+        // CloudHSM's default attributes instead of this cluster's defaults.
         if self.staleness.is_forecast
             && let Some(provenance) = located.object.provenance
         {
@@ -148,7 +164,8 @@ impl<'a> Caller<'a> {
         objects.into_iter().map(|(handle, attributes)| (handle, StoredObject::built_in(attributes))).collect()
     }
 
-    /// Returns whether the caller can see an object. A crypto user can use every key that the user can see.
+    /// Returns whether the caller can see an object. Keys have no separate right of use: a crypto user who
+    /// can see a key can also use it.
     pub(crate) fn sees(&self, object: &StoredObject) -> bool {
         // On CloudHSM all objects are private, including public keys, so an unauthenticated client sees none.
         let is_cloudhsm = self.profile == Profile::CloudHsm;
@@ -178,7 +195,9 @@ impl<'a> Caller<'a> {
         }
     }
 
-    /// Returns whether the caller's searches can find an object.
+    /// Returns whether the caller's searches can find an object. This is stricter than [`Self::sees`]: with
+    /// the `cloudhsm` profile, a crypto user can use other users' public keys by handle, but finds them only
+    /// if the quirk `public-objects` is on.
     pub(crate) fn can_find(&self, object: &StoredObject) -> bool {
         let hides_other_users_objects =
             self.profile == Profile::CloudHsm && !self.profile_settings.has(Quirk::PublicObjects);
@@ -193,26 +212,26 @@ impl<'a> Caller<'a> {
     }
 
     /// Returns whether the caller has the rights of an object's owner. All callers have these rights for an
-    /// object without an owner, and in SoftHSM mode also for a public object.
-    pub(crate) fn manages(&self, object: &StoredObject) -> bool {
+    /// object without an owner. In SoftHSM mode, all callers also have them for a public object.
+    pub(crate) fn has_owner_rights(&self, object: &StoredObject) -> bool {
         object.owner.as_ref().is_none_or(|owner| self.crypto_user() == Some(owner))
             || (self.node.is_softhsm_mode() && !object.is(A::PRIVATE))
     }
 
-    /// Checks that the caller has the rights of an object's owner, as defined by [`Self::manages`].
+    /// Checks that the caller has the rights of an object's owner, as defined by [`Self::has_owner_rights`].
     ///
     /// # Errors
     ///
     /// `CKR_ACTION_PROHIBITED` if the object belongs to another user.
     pub(crate) fn check_ownership(&self, object: &StoredObject) -> Result<()> {
-        if self.manages(object) {
+        if self.has_owner_rights(object) {
             return Ok(());
         }
 
         let error = Error::new(ReturnCode::ACTION_PROHIBITED, "only the owner of the object can do this");
 
-        // AWS's message also needs the quirk `sharing-limits`, so that stored clusters which have only
-        // `vendor-cli` keep their message.
+        // AWS's message needs two quirks: `sharing-limits` here, and `vendor-cli` below. This way, the
+        // message doesn't change for existing clusters that have only `vendor-cli`.
         if !self.profile_settings.has(Quirk::SharingLimits) {
             return Err(error);
         }
@@ -227,16 +246,16 @@ impl<'a> Caller<'a> {
     }
 
     /// Returns the inputs of the attribute rules for an object of a class and key type.
-    pub(crate) fn subject(&self, class: ObjectClass, key: Option<KeyType>) -> Subject {
-        let is_softhsm = self.node.imitates_softhsm() && key.is_none_or(softhsm::has_keys);
-        Subject { class, key, profile_settings: self.profile_settings, role: self.role(), is_softhsm }
+    pub(crate) fn subject(&self, class: ObjectClass, key_type: Option<KeyType>) -> Subject {
+        let is_softhsm = self.node.imitates_softhsm() && key_type.is_none_or(softhsm::supports_key_type);
+        Subject { class, key_type, profile_settings: self.profile_settings, role: self.role(), is_softhsm }
     }
 
     /// Builds a change from the current state, and commits it. If the state changes in between, `build` is
     /// called again. Returns the value that `build` returned with the committed change.
     ///
-    /// A disconnected node can't commit. Under every profile, the reply then redirects the client to another
-    /// node.
+    /// A disconnected node can't commit. With every profile, the reply then tells the client to retry on
+    /// another node.
     pub(crate) fn commit<T>(&self, build: impl FnMut(&Replica) -> Result<(Change, T)>) -> Result<T> {
         self.commit_with_retries(build).map_err(|failure| match failure {
             CommitFailure::Rejected(error) => error,
@@ -244,8 +263,8 @@ impl<'a> Caller<'a> {
         })
     }
 
-    /// Like [`Self::commit`], but for a change that the request can do without. A failure doesn't redirect
-    /// the client to another node.
+    /// Like [`Self::commit`], but for an optional change, such as a new count of failed logins. A failure
+    /// doesn't redirect the client to another node.
     pub(crate) fn commit_if_possible<T>(
         &self,
         build: impl FnMut(&Replica) -> Result<(Change, T)>,

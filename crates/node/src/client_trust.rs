@@ -1,8 +1,11 @@
 //! Manages mutual TLS: which client certificates the cluster accepts (`strongroom cluster mtls`).
 //!
-//! Officers change these settings, with approvals for the quorum service `cluster`. The settings apply only
-//! to connections over TCP. A client on the same machine can always use a node's Unix socket, so officers
-//! can't lock themselves out.
+//! A *trust anchor* is a CA whose client certificates the cluster accepts. If mutual TLS is *enforced*,
+//! clients without such a certificate are rejected.
+//!
+//! Officers change these settings, and need as many approvals as the quorum value `cluster` requires. The
+//! settings apply only to connections over TCP. A client on the same machine can always use a node's Unix
+//! socket, so officers can't lock themselves out.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -46,6 +49,7 @@ impl Caller<'_> {
                 return Err(self.with_vendor_message("Maximum number of certificates registered.", error));
             }
 
+            // References are never reused, so the new anchor gets the one after the last assigned reference.
             trust.last += 1;
             let anchor = TrustAnchor { reference: trust.last, certificate: der.to_vec() };
             trust.anchors.push(anchor.clone());
@@ -118,7 +122,8 @@ impl Caller<'_> {
         Ok(())
     }
 
-    /// Checks the officers' approval, applies `update` to a copy of the settings, and commits the result.
+    /// Checks that enough officers have approved, applies `update` to a copy of the settings, and commits the
+    /// result. `update` is called again if the commit conflicts with another change.
     fn update_trust<T>(&self, update: impl Fn(&mut ClientTrust) -> Result<T>) -> Result<T> {
         self.check_policy_not_stale()?;
         self.node.cluster_handle.check_not_stale(&[RecordKey::ClientTrust])?;
@@ -140,7 +145,8 @@ fn check_anchor_certificate(der: &[u8], now: u64) -> Result<()> {
     let anchor = Certificate::from_der(der)
         .map_err(|error| invalid_certificate(format_args!("it {}", error.message)))?;
 
-    // A trust anchor may be an intermediate CA, whose issuer's certificate isn't available here.
+    // Only a self-issued certificate is checked against its issuer. An intermediate CA can be a trust anchor
+    // too, but its issuer's certificate isn't available here.
     let issuer = if anchor.names_as_issuer(&anchor) { Some(&anchor) } else { None };
     check_authority(&anchor, issuer).map_err(|error| invalid_certificate(format_args!("it {error}")))?;
     if now < anchor.not_before() || now > anchor.not_after() {

@@ -1,4 +1,5 @@
-//! A node: one HSM with its users, objects and sessions.
+//! A node: one emulated HSM. The nodes of a cluster have the same users and token objects, and each node has
+//! its own session objects.
 //!
 //! A node does no I/O. It commits changes through a [`state::ClusterHandle`], and reads the time from a
 //! [`Clock`]. A node doesn't trust its clients: it checks roles, ownership, attributes, usages and limits for

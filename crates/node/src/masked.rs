@@ -1,7 +1,10 @@
 //! Masks keys and users, which means encrypting them for the transfer to a clone of their cluster.
 //!
 //! Two clusters are clones if one was restored from a backup of the other, or both from backups of a third
-//! cluster. Clones have the same masking key.
+//! cluster. Clones have the same *masking key*, which encrypts a cluster's key material.
+//!
+//! Masked data is a [`Masked`] in postcard encoding. It's *sealed* (encrypted and authenticated) under a
+//! transfer key that is derived from the masking key.
 //!
 //! Masked data names the cluster that can insert it, and expires after a few minutes. An attacker therefore
 //! can't use it later to restore a key that was destroyed or restricted.
@@ -19,7 +22,7 @@ use strongroom_model::{
 };
 use strongroom_wire::{Response, encode_secret};
 
-use crate::access::{Caller, Located};
+use crate::access::Caller;
 use crate::keys::sharing::{has_enough_approvers, max_quorum};
 use crate::objects::stored_object::StoredObject;
 use crate::state::{CommitConstraint, Expect, MaskingKeySet, Record, RecordKey, User};
@@ -30,8 +33,8 @@ use crate::users::permissions::Permission;
 const TRANSFER_KEY_LABEL: &str = "masked objects";
 /// The associated data of a sealed [`MaskedKey`].
 const KEY_CONTEXT: &[u8] = b"masked object 3";
-/// The associated data of a key from version 0.5, which masks only the record, without the IDs of the key's
-/// users.
+/// The associated data of a key that Strongroom 0.5 has masked. That version masks only the record, without
+/// the IDs of the key's users.
 const LEGACY_KEY_CONTEXT: &[u8] = b"masked object 2";
 /// The associated data of a sealed [`MaskedUser`].
 const USER_CONTEXT: &[u8] = b"masked user 2";
@@ -39,15 +42,15 @@ const USER_CONTEXT: &[u8] = b"masked user 2";
 /// The plaintext of masked data.
 #[derive(Serialize, Deserialize)]
 struct Masked<T> {
-    /// The serial number of the cluster that can insert the content.
+    /// The serial number of the only cluster that accepts the content.
     destination: String,
     /// When the content was masked, in seconds since 1970.
     created: u64,
     content: T,
 }
 
-/// A key and the IDs of its users. The key's record has only the users' names, and in a clone those names may
-/// belong to different users.
+/// A key and the IDs of its users. The IDs are needed because the key's record has only the users' names, and
+/// in a clone those names may belong to different users.
 #[derive(Serialize, Deserialize)]
 struct MaskedKey {
     /// The key's record in its stored form.
@@ -63,33 +66,40 @@ struct MaskedUser {
     name: UserName,
     /// The user's record in its stored form.
     record: Blob,
-    /// The highest count of failed logins on any node, under profiles where each node has its own count.
+    /// The highest count of failed logins on any node. Only the `cloudhsm` profile counts per node; with the
+    /// other profiles, the count is in `record`.
     failures: u32,
 }
 
 impl Caller<'_> {
     /// Masks a token key for the cluster with the serial number `destination`.
     pub(crate) fn extract_masked(&self, handle: Handle, destination: String) -> Result<Response> {
-        let Located { object, version } = self.locate(handle)?;
-        if version.is_none() || !object.class().is_key() {
+        let located = self.locate(handle)?;
+        if !located.is_token_object() || !located.object.class().is_key() {
             return Err(Error::new(
                 ReturnCode::ACTION_PROHIBITED,
                 "only token keys can be sent to another cluster: make the session key a token key first",
             ));
         }
+        let object = located.object;
         self.check_transfer(object.owner.as_ref())?;
 
         let user_ids = self.user_ids(&object);
-        let ring = self.node.masking.ring();
+
+        // The key material may still be sealed under a previous masking key, but the clone needs the current
+        // one.
+        let masking_keys = self.node.masking.ring();
         let mut record = Record::Object(object);
-        ring.remask(&mut record);
+        masking_keys.remask(&mut record);
 
         let content = MaskedKey { record: record.encode(), user_ids };
-        Ok(Response::Bytes(self.mask(&ring, KEY_CONTEXT, destination, content)?))
+        Ok(Response::Bytes(self.mask(&masking_keys, KEY_CONTEXT, destination, content)?))
     }
 
     /// Stores a masked key with all its attributes, under a new handle.
     pub(crate) fn insert_masked(&self, masked: &[u8]) -> Result<Response> {
+        // Masked data doesn't state its format, so the legacy format is tried first, and then the current
+        // one.
         let MaskedKey { record, user_ids } = match self.unmask(LEGACY_KEY_CONTEXT, masked) {
             Ok(record) => MaskedKey { record, user_ids: BTreeMap::new() },
             Err(_) => self.unmask(KEY_CONTEXT, masked)?,
@@ -108,7 +118,10 @@ impl Caller<'_> {
         let handle = self.new_token_handle()?;
         let info = object.info(handle);
         let objects = BTreeMap::from([(handle, object)]);
-        self.commit_new_objects(&objects, None, &[CommitConstraint::Unlike(handle, same_key)])?;
+
+        // The constraint fails the commit if a concurrent request inserts the same key.
+        let constraint = CommitConstraint::Unlike(handle, same_key);
+        self.commit_new_objects(&objects, None, &[constraint])?;
         Ok(Response::Object(info))
     }
 
@@ -132,7 +145,8 @@ impl Caller<'_> {
         Ok(Response::Bytes(self.mask(&self.node.masking.ring(), USER_CONTEXT, destination, content)?))
     }
 
-    /// Creates a masked user, with the user's password, key, second factor and count of failed logins.
+    /// Creates a user from masked data, with the user's password, public key, second factor and count of
+    /// failed logins.
     pub(crate) fn insert_masked_user(&self, role: Role, name: &UserName, masked: &[u8]) -> Result<Response> {
         let content: MaskedUser = self.unmask(USER_CONTEXT, masked)?;
         if content.role != role || content.name != *name {
@@ -143,8 +157,8 @@ impl Caller<'_> {
         };
         self.check_policy_not_stale()?;
 
-        // Clones share the ticket key, so the user needs a new epoch to invalidate the other cluster's
-        // tickets.
+        // Clones accept each other's login tickets, because they share the key that seals tickets. A new
+        // login epoch keeps the user's tickets from the other cluster from being valid here.
         let epoch = u64::from_le_bytes(random::bytes());
         let user = Arc::new(User { epoch, ..(*user).clone() });
 
@@ -154,7 +168,7 @@ impl Caller<'_> {
 
         self.commit(|replica| {
             let approval = self.check_officer_approval(replica, Service::User)?;
-            let mut change = self.new_user(replica, role, name, &user)?;
+            let mut change = self.user_creation_change(replica, role, name, &user)?;
             for member in &members {
                 let key = RecordKey::Failures(member.node, role, name.clone());
                 change = change.and(key, Expect::Absent, Some(Record::Failures(content.failures)));
@@ -191,8 +205,9 @@ impl Caller<'_> {
     ) -> Result<StoredObject> {
         let replica = self.node.replica.read();
 
-        // If the caller is the owner, the ID may differ: a person who could log in as the owner to extract
-        // the key gains nothing by inserting it.
+        // The local user with the owner's name must be the same user, and so have the same ID. The exception
+        // is a caller who is logged in as that local user. Whoever can log in under that name to both
+        // clusters gains nothing by inserting the key.
         if let Some(owner) = &key.owner
             && let Some(local_user) = replica.user(Role::CryptoUser, owner)
             && local_user.value.id != ids.get(owner).copied()
@@ -224,7 +239,8 @@ impl Caller<'_> {
         Ok(key.clone_with_acl(acl))
     }
 
-    /// Checks that the caller may transfer a key. A key with an owner needs that owner or an officer.
+    /// Checks that the caller may transfer a key. A key that has an owner can be transferred only by that
+    /// owner or by an officer.
     fn check_transfer(&self, owner: Option<&UserName>) -> Result<()> {
         let Some(owner) = owner else { return Ok(()) };
         if self.crypto_user() == Some(owner) || self.may(Permission::TransferOthersKeys) {
@@ -240,7 +256,7 @@ impl Caller<'_> {
     /// Seals `content` together with its destination and the current time.
     fn mask(
         &self,
-        ring: &MaskingKeySet,
+        masking_keys: &MaskingKeySet,
         context: &[u8],
         destination: String,
         content: impl Serialize,
@@ -254,13 +270,14 @@ impl Caller<'_> {
 
         let masked = Masked { destination, created: self.node.clock.now(), content };
         let plaintext = encode_secret(&masked).map_err(|_| ReturnCode::HOST_MEMORY)?;
-        Ok(Blob::from(ring.current().derive(TRANSFER_KEY_LABEL).seal(context, &plaintext)))
+        Ok(Blob::from(masking_keys.current().derive(TRANSFER_KEY_LABEL).seal(context, &plaintext)))
     }
 
     /// Unseals masked data, and checks that the data is meant for this cluster and hasn't expired.
     fn unmask<T: DeserializeOwned>(&self, context: &[u8], sealed: &[u8]) -> Result<T> {
         let key = self.node.masking.ring().current().derive(TRANSFER_KEY_LABEL);
         let plaintext = key.open(context, sealed).map_err(|_| not_from_a_clone())?;
+        // The empty pattern rejects trailing bytes.
         let Ok((masked, [])) = postcard::take_from_bytes::<Masked<T>>(&plaintext) else {
             return Err(not_from_a_clone());
         };

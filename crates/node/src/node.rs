@@ -1,4 +1,8 @@
-//! A node: its replica of the cluster's state, and its clients.
+//! A node: one emulated HSM, with its replica of the cluster's state and its clients.
+//!
+//! A client is a process that has loaded the PKCS#11 module. A *process group* is such a process together
+//! with its forked children, which share its session objects. In *SoftHSM mode*, the node serves a token for
+//! a drop-in replacement of SoftHSM.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -24,8 +28,8 @@ pub trait Clock: Send + Sync {
 
 /// The services that a node needs from its daemon in SoftHSM mode.
 pub trait TokenHost: Send + Sync {
-    /// Returns whether the token has a twin, which makes its clients imitate another device. A twin builds on
-    /// the rules of the `standard` profile instead of SoftHSM's rules.
+    /// Returns whether the token is a *twin*, which means that the PKCS#11 module imitates another device. A
+    /// twin builds on the rules of the `standard` profile instead of SoftHSM's rules.
     fn has_twin(&self) -> bool;
 
     /// Decrypts the data that a PIN protects, if the PIN is correct. The node calls this method before it
@@ -51,11 +55,11 @@ pub struct NodeParts {
     pub serial: String,
     /// The connection to the cluster.
     pub cluster_handle: Arc<dyn ClusterHandle>,
-    /// The source of the time for tickets, quorum tokens and challenges.
+    /// The source of the time for everything that expires, such as logins and quorum tokens.
     pub clock: Arc<dyn Clock>,
     /// The cost of password hashes.
     pub hash_cost: HashCost,
-    /// The cluster's masking key.
+    /// The key that encrypts the cluster's key material, and its predecessors.
     pub masking: Arc<MaskingKeys>,
     /// The cluster's state when the node starts.
     pub replica: Replica,
@@ -65,7 +69,7 @@ pub struct NodeParts {
 pub struct Node {
     pub(crate) id: NodeId,
     boot: u64,
-    cluster: String,
+    cluster_name: String,
     serial: String,
     pub(crate) cluster_handle: Arc<dyn ClusterHandle>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -75,19 +79,20 @@ pub struct Node {
     pub(crate) journal: Journal,
     /// The authentication state that isn't replicated to other nodes.
     pub(crate) auth: NodeAuthState,
+    /// The connected process groups, by the ID of each group's first process.
     process_groups: Mutex<HashMap<InstanceId, Arc<ProcessGroup>>>,
     /// The serial number for the handle of the next session object.
-    next_session_object: AtomicU64,
+    next_object_serial: AtomicU64,
     /// Session objects with a serial number below this value were deleted by [`Self::lose_session_state`].
-    lost_session_objects: AtomicU64,
-    /// The session keys of all clients.
+    lost_below_serial: AtomicU64,
+    /// Counts the session keys of all clients.
     pub(crate) session_keys: Arc<SessionKeys>,
     /// The memory that all clients use between their calls.
     pub(crate) memory: Arc<Memory>,
     /// The number of connected processes. It changes only while `process_groups` is locked.
-    clients: AtomicUsize,
+    client_count: AtomicUsize,
     /// Whether the daemon's log last reported the node as disconnected.
-    disconnected: AtomicBool,
+    logged_as_disconnected: AtomicBool,
     /// Whether [`Self::crash`] was called.
     crashed: AtomicBool,
     /// Whether the daemon limits the node to the capacity of a real HSM.
@@ -105,7 +110,7 @@ impl Node {
         Arc::new(Self {
             id,
             boot,
-            cluster,
+            cluster_name: cluster,
             serial,
             cluster_handle,
             clock,
@@ -115,12 +120,12 @@ impl Node {
             journal: Journal::default(),
             auth: NodeAuthState::default(),
             process_groups: Mutex::default(),
-            next_session_object: AtomicU64::new(1),
-            lost_session_objects: AtomicU64::new(0),
+            next_object_serial: AtomicU64::new(1),
+            lost_below_serial: AtomicU64::new(0),
             session_keys: Arc::default(),
             memory: Arc::default(),
-            clients: AtomicUsize::new(0),
-            disconnected: AtomicBool::new(false),
+            client_count: AtomicUsize::new(0),
+            logged_as_disconnected: AtomicBool::new(false),
             crashed: AtomicBool::new(false),
             is_limited: AtomicBool::new(false),
             token_host: OnceLock::new(),
@@ -134,13 +139,14 @@ impl Node {
     }
 
     /// Switches the node to SoftHSM mode, with SoftHSM's rules for a token with one user: wrong PINs never
-    /// lock the user, and every session can change the public objects.
+    /// lock the user, and every session can change the public objects. Only the first call has an effect.
     pub fn replace_softhsm(&self, host: Arc<dyn TokenHost>) {
         if self.token_host.set(host).is_ok() {
-            // In SoftHSM mode the number of starts isn't stored, so a random offset keeps the handles of
-            // session objects apart from the handles that earlier daemons issued.
-            let skipped = u32::from_le_bytes(strongroom_crypto::random::bytes()) / 2;
-            self.next_session_object.fetch_add(skipped.into(), Ordering::Relaxed);
+            // In SoftHSM mode the number of starts isn't stored, so handles could repeat after a restart. A
+            // random first serial number makes that unlikely. The offset is halved to leave at least 2^31
+            // numbers.
+            let offset = u32::from_le_bytes(strongroom_crypto::random::bytes()) / 2;
+            self.next_object_serial.fetch_add(offset.into(), Ordering::Relaxed);
         }
     }
 
@@ -149,7 +155,7 @@ impl Node {
     }
 
     /// Returns whether objects have SoftHSM's attributes and values, which is true in SoftHSM mode unless the
-    /// token has a twin.
+    /// token is a twin of another device.
     pub(crate) fn imitates_softhsm(&self) -> bool {
         self.token_host.get().is_some_and(|host| !host.has_twin())
     }
@@ -161,7 +167,7 @@ impl Node {
 
     /// Deletes all session objects and ends all multi-part operations, as a restart of the HSM does.
     pub fn lose_session_state(&self) {
-        self.lost_session_objects.store(self.next_session_object.load(Ordering::Relaxed), Ordering::Relaxed);
+        self.lost_below_serial.store(self.next_object_serial.load(Ordering::Relaxed), Ordering::Relaxed);
         for process_group in self.process_groups() {
             process_group.clear();
         }
@@ -170,7 +176,8 @@ impl Node {
     /// Returns whether a handle belongs to a session object that was lost when the node restarted, or in
     /// [`Self::lose_session_state`].
     pub fn has_lost(&self, handle: Handle) -> bool {
-        let serial = u32::try_from(self.lost_session_objects.load(Ordering::Relaxed)).unwrap_or(u32::MAX);
+        // A node's handles are ordered by boot and then by serial number, so the lost handles form one range.
+        let serial = u32::try_from(self.lost_below_serial.load(Ordering::Relaxed)).unwrap_or(u32::MAX);
         (Handle::session(self.id, 0, 0)..Handle::session(self.id, self.boot, serial)).contains(&handle)
     }
 
@@ -181,16 +188,18 @@ impl Node {
     /// `CKR_DEVICE_ERROR` if the client's protocol is too old, `CKR_DEVICE_MEMORY` if the profile allows no
     /// more clients at the same time.
     pub fn connect(self: &Arc<Self>, hello: &Hello) -> Result<(Connection, Welcome)> {
+        // Only the check matters here, not the negotiated version.
         common_protocol(hello.protocol)?;
         let process_group = self.join_process_group(hello)?;
         self.journal.add_connection(hello.instance);
 
+        // A node does no I/O, so it leaves the offer of shared memory to the daemon.
         let welcome = Welcome { node: self.id, cluster: self.info(), memory_channel: false };
         Ok((Connection::new(Arc::clone(self), process_group, hello.clone()), welcome))
     }
 
-    /// Adds a connection to the client's process group, unless a new process would exceed the limit on
-    /// clients.
+    /// Adds a connection to the client's process group. Fails if the connection is the first of its process,
+    /// and the node has reached its limit on clients.
     fn join_process_group(&self, hello: &Hello) -> Result<Arc<ProcessGroup>> {
         let limit = Limits::of(self.profile()).clients;
         let mut process_groups = self.process_groups.lock();
@@ -199,13 +208,13 @@ impl Node {
             .get(&hello.process_group)
             .is_some_and(|process_group| process_group.has_process(hello.instance));
         if !is_known_process {
-            if self.clients.load(Ordering::Relaxed) >= limit {
+            if self.client_count.load(Ordering::Relaxed) >= limit {
                 return Err(Error::new(
                     ReturnCode::DEVICE_MEMORY,
                     format!("this node has {limit} clients, the maximum for its profile: stop one first"),
                 ));
             }
-            self.clients.fetch_add(1, Ordering::Relaxed);
+            self.client_count.fetch_add(1, Ordering::Relaxed);
         }
 
         let process_group = Arc::clone(process_groups.entry(hello.process_group).or_default());
@@ -216,8 +225,9 @@ impl Node {
     /// Applies an update from the cluster, and returns the node's revision. Updates that are outdated or
     /// would leave a gap are ignored.
     pub fn receive(&self, update: &Update) -> Revision {
-        // Indexing a snapshot of the whole state is slow, and so is dropping the replica that the snapshot
-        // replaces. Both happen without the replica's lock.
+        // Indexing a snapshot of the whole state is slow, and so is dropping the old replica. Both happen
+        // without the replica's lock: the new replica is built here, swapped in under the lock, and the old
+        // one is dropped afterwards.
         let is_snapshot = update.base.is_none() && update.is_well_formed();
         let mut snapshot = if is_snapshot { Some(Replica::from_snapshot(update)) } else { None };
 
@@ -254,7 +264,7 @@ impl Node {
         self.journal.replication_events(replica, new_writes.map(|write| (&write.key, write.record.as_ref())))
     }
 
-    /// Ends the logins of the processes whose logouts an update has added since `old_revision`.
+    /// Applies the logouts that an update has added since `old_revision` to this node's clients.
     fn apply_logouts(&self, update: &Update, old_revision: Revision) {
         for write in &update.writes {
             if let RecordKey::Revocation(instance) = write.key
@@ -284,8 +294,9 @@ impl Node {
         }
     }
 
-    /// Waits until a revision has reached every node that may respond to clients. [`Revision::MAX`] means
-    /// this node's latest revision.
+    /// Waits until a revision has reached every node that may respond to clients. A response that reveals the
+    /// revision must wait for this, or the client could miss the change on another node. [`Revision::MAX`]
+    /// means this node's latest revision.
     pub(crate) fn wait_for_replication(&self, revision: Revision) {
         // The common case needs no lock on the replica.
         let synced = self.cluster_handle.synced_revision();
@@ -315,7 +326,8 @@ impl Node {
     /// Fails if [`AuditSink::write`] fails.
     pub fn start_audit_log(&self, sink: Arc<dyn AuditSink>, new_log: Option<Beginning>) -> Result<()> {
         let events = new_log.map(|kind| audit::beginning(kind, &self.replica.read())).unwrap_or_default();
-        if !self.journal.start(sink) {
+        let is_first_call = self.journal.start(sink);
+        if !is_first_call {
             return Ok(());
         }
         self.journal.write(&events)
@@ -330,7 +342,7 @@ impl Node {
         self.journal.write(&[audit::end()])
     }
 
-    /// Returns how often the node has started.
+    /// Returns the number of times that the node has started, including this start.
     pub fn boot(&self) -> u64 {
         self.boot
     }
@@ -342,7 +354,7 @@ impl Node {
 
     /// Returns the cluster's name.
     pub(crate) fn cluster_name(&self) -> &str {
-        &self.cluster
+        &self.cluster_name
     }
 
     /// Returns the node's number.
@@ -359,20 +371,21 @@ impl Node {
     pub fn info(&self) -> ClusterInfo {
         let (members, epoch) = self.cluster_handle.members();
 
-        // `uncommitted_failures` must be called without a lock on the replica.
+        // The default user's failed logins are read in two steps, because `uncommitted_failures` must be
+        // called without a lock on the replica.
         let default_user = self.read(|replica| replica.policy()?.default_user.clone());
         let uncommitted =
             default_user.as_ref().map_or(0, |name| self.uncommitted_failures(Role::CryptoUser, name));
 
         let replica = self.replica.read();
-        let recorded =
-            default_user.as_ref().map_or(0, |name| self.recorded_failures(&replica, Role::CryptoUser, name));
-        let failures = recorded.saturating_add(uncommitted);
+        let committed =
+            default_user.as_ref().map_or(0, |name| self.committed_failures(&replica, Role::CryptoUser, name));
+        let failures = committed.saturating_add(uncommitted);
         let limits = PasswordLimits::of(replica.profile_settings());
 
         ClusterInfo {
-            name: self.cluster.clone(),
-            label: replica.policy().map_or_else(|| self.cluster.clone(), |policy| policy.label.clone()),
+            name: self.cluster_name.clone(),
+            label: replica.policy().map_or_else(|| self.cluster_name.clone(), |policy| policy.label.clone()),
             serial: self.serial.clone(),
             profile: replica.profile(),
             cloudhsm_options: replica.profile_settings().cloudhsm_options,
@@ -389,15 +402,16 @@ impl Node {
         }
     }
 
-    /// Returns whether the node receives its cluster's changes. A change of this status is reported in the
-    /// daemon's log.
+    /// Returns whether the node receives its cluster's changes. If the result differs from that of the
+    /// previous call, this method also writes a line to the daemon's log.
     pub fn is_connected(&self) -> bool {
         let connected = self.cluster_handle.is_connected();
 
-        // The load avoids an atomic write for each request, and the swap lets only one thread log the change.
+        // Every request gets here, so the flag is read first to avoid an atomic write. If several threads see
+        // a change, the swap lets only one of them log it.
         let disconnected = !connected;
-        let has_changed = self.disconnected.load(Ordering::Relaxed) != disconnected
-            && self.disconnected.swap(disconnected, Ordering::Relaxed) != disconnected;
+        let has_changed = self.logged_as_disconnected.load(Ordering::Relaxed) != disconnected
+            && self.logged_as_disconnected.swap(disconnected, Ordering::Relaxed) != disconnected;
 
         if has_changed {
             let node = self.id.0;
@@ -425,7 +439,7 @@ impl Node {
 
     /// Returns a handle for a new session object.
     pub(crate) fn new_session_handle(&self) -> Result<Handle> {
-        let serial = self.next_session_object.fetch_add(1, Ordering::Relaxed);
+        let serial = self.next_object_serial.fetch_add(1, Ordering::Relaxed);
         let serial = u32::try_from(serial).map_err(|_| {
             Error::new(
                 ReturnCode::DEVICE_MEMORY,
@@ -441,13 +455,14 @@ impl Node {
         let mut process_groups = self.process_groups.lock();
         let is_group_empty = process_group.disconnect(hello);
         if !process_group.has_process(hello.instance) {
-            self.clients.fetch_sub(1, Ordering::Relaxed);
+            self.client_count.fetch_sub(1, Ordering::Relaxed);
         }
         if is_group_empty {
             process_groups.remove(&hello.process_group);
         }
         drop(process_groups);
 
+        // A crashed node can't clean up, so the client's departure is neither logged nor committed.
         if self.crashed.load(Ordering::SeqCst) {
             return;
         }

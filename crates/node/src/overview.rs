@@ -1,5 +1,5 @@
-//! Read-only views of users and objects, which the daemon shows to the owner of the home directory without a
-//! login. The views contain names and other metadata, but no secrets.
+//! Read-only views of users and objects. The daemon shows them to its owner, who needs no login for that. The
+//! views contain names and other metadata, but no secrets.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -85,25 +85,28 @@ impl StoredObject {
         String::from_utf8_lossy(&label[..label.len().min(max_len)])
     }
 
-    /// Returns the name by which fault plans can match the object's ID: `id:` and the ID in hexadecimal.
-    /// Returns `None` if the ID is empty, or longer than `max_len` bytes.
+    /// Returns the object's ID in the form that fault plans use to select a key: `id:` and the ID in
+    /// hexadecimal. Returns `None` if the ID is empty, or longer than `max_len` bytes.
     pub fn id_name(&self, max_len: usize) -> Option<String> {
         let id = self.attributes.bytes(A::ID).filter(|id| (1..=max_len).contains(&id.len()))?;
         Some(format!("id:{}", hex(id)))
     }
 
-    /// Returns the object's class, and for a key also its type and its size in bits.
+    /// Returns the object's class, its key type, and its key size in bits. The size is `None` for objects
+    /// without a key type, and for post-quantum keys.
     pub fn kind(&self) -> (ObjectClass, Option<KeyType>, Option<u64>) {
         let key_type = self.key_type();
         let size = u64::from(self.strength().size);
 
         let bits = match key_type {
             // For post-quantum keys, `size` is the number of a parameter set and not a length.
-            Some(KeyType::MlKem | KeyType::MlDsa | KeyType::SlhDsa) => 0,
-            Some(key_type) if key_type.is_secret() => size * 8,
-            _ => size,
+            Some(KeyType::MlKem | KeyType::MlDsa | KeyType::SlhDsa) => None,
+            _ if size == 0 => None,
+            // For secret keys, `size` is in bytes.
+            Some(key_type) if key_type.is_secret() => Some(size * 8),
+            _ => Some(size),
         };
-        (self.class(), key_type, if bits > 0 { Some(bits) } else { None })
+        (self.class(), key_type, bits)
     }
 
     /// Returns the attributes that are short and safe to display. The label isn't among them.
@@ -117,7 +120,8 @@ impl StoredObject {
 }
 
 impl Connection {
-    /// Returns the object behind a handle from the client's request, even if the client can't see the object.
+    /// Returns the object with a handle from the client's request, even if the client can't see the object.
+    /// The daemon uses this to describe calls.
     pub fn named_object(&self, handle: Handle) -> Option<Arc<StoredObject>> {
         let extras = Extras::default();
         let caller = self.caller(NO_SESSION, &extras);
@@ -138,7 +142,7 @@ impl Connection {
         self.caller(NO_SESSION, &Extras::default()).principal.map(|principal| principal.user.clone())
     }
 
-    /// Returns the user of a role who logs in if the PIN contains no user name.
+    /// Returns the user who is assumed for a role if the PIN contains no user name.
     pub fn default_user(&self, role: Role) -> Option<UserName> {
         self.caller(NO_SESSION, &Extras::default()).login_name(role, None).ok()
     }

@@ -1,19 +1,19 @@
-//! Turns a request and its result into audit events. `request_table.rs` has the opcode and the target of each
-//! kind of request.
+//! Turns a request and its result into audit events. `requests/request_table.rs` defines the opcode and the
+//! target for each kind of request.
 
 use strongroom_model::{
     Handle, ObjectClass, ObjectInfo, ObjectLocation, Profile, Result, Role, UserName, limits,
 };
 use strongroom_wire::{Approval, Response, Signature};
 
-use super::event::Event;
+use super::event::{Event, NO_KEY};
 use super::hsm_return::HsmReturn;
 use super::opcode::{self, Opcode};
 use crate::state::Replica;
 
 /// How the log records a kind of request.
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
+pub(crate) struct AuditRule {
     pub(crate) opcode: Opcode,
     pub(crate) target: Target,
 }
@@ -25,7 +25,8 @@ pub(crate) enum Target {
     None,
     /// The user who is logged in.
     Caller,
-    /// A user. If the name is `None`, the target is the role's default user.
+    /// A user. If the name is `None`, the target is the role's default user, who is assumed when a PIN
+    /// contains no name.
     User(Role, Option<UserName>),
     /// An existing object.
     Object(Handle),
@@ -42,14 +43,16 @@ pub(crate) enum Target {
 
 /// The data for a request's events that must be collected before the request changes the state.
 pub(crate) struct AuditedRequest {
-    /// How the request is logged, or `None` if only its approvers are logged.
-    entry: Option<Entry>,
+    /// How the request is logged. `None` means that the request has no event of its own, and only its
+    /// approvers are logged.
+    rule: Option<AuditRule>,
     session: u32,
     profile: Profile,
     /// The user whom the request affects.
     user: Option<(Role, Option<UserName>)>,
     /// Whether the affected user doesn't exist.
     is_unknown_user: bool,
+    /// The users whose signatures the request presents. The signatures aren't necessarily valid.
     approvers: Vec<(Role, UserName)>,
 }
 
@@ -63,26 +66,27 @@ struct CommonFields {
 impl AuditedRequest {
     /// Collects the data for a request's events. `actor` is the user who is logged in.
     pub(crate) fn new(
-        mut entry: Option<Entry>,
+        mut rule: Option<AuditRule>,
         approvals: &[Approval],
         session: u32,
         actor: Option<&(Role, UserName)>,
         replica: &Replica,
     ) -> Self {
-        let user = entry.as_ref().and_then(|entry| entry.target.user(actor, replica));
+        let user = rule.as_ref().and_then(|rule| rule.target.user(actor, replica));
         let is_unknown_user = match &user {
             Some((role, Some(name))) => replica.user(*role, name).is_none(),
             Some((_, None)) => true,
             None => false,
         };
 
-        // `C_InitPIN` without a name creates the default user, or changes the password if that user exists.
-        if let Some(entry) = &mut entry
-            && entry.opcode == opcode::CREATE_USER
-            && matches!(entry.target, Target::User(_, None))
+        // `C_InitPIN` without a name creates the default user. If that user already exists, the call only
+        // changes the password, and is logged as such.
+        if let Some(rule) = &mut rule
+            && rule.opcode == opcode::CREATE_USER
+            && matches!(rule.target, Target::User(_, None))
             && !is_unknown_user
         {
-            entry.opcode = opcode::CHANGE_PSWD;
+            rule.opcode = opcode::CHANGE_PSWD;
         }
 
         let approvers = approvals
@@ -92,7 +96,7 @@ impl AuditedRequest {
             .map(|signature| (approver_role(signature, replica), signature.user.clone()))
             .collect();
 
-        Self { entry, session, profile: replica.profile(), user, is_unknown_user, approvers }
+        Self { rule, session, profile: replica.profile(), user, is_unknown_user, approvers }
     }
 
     /// Returns the events of the finished request. If `has_other_nodes` is `true`, the events include the
@@ -113,10 +117,10 @@ impl AuditedRequest {
         for (role, name) in &self.approvers {
             events.push(common.event(opcode::APPROVE_TOKEN).about_user(*role, name));
         }
-        let Some(Entry { opcode, target }) = self.entry else { return events };
+        let Some(AuditRule { opcode, target }) = self.rule else { return events };
 
-        // A successful use of a secret wrapping key has an event of its own, after a wrap but before an
-        // unwrap.
+        // If a secret key has successfully wrapped or unwrapped, its use is logged as an additional event.
+        // That event follows the event of a wrap, but precedes the event of an unwrap.
         let created = created_objects(result);
         let request_event =
             Event { user: self.user, keys: target.key_handles(&created), ..common.event(opcode) };
@@ -158,13 +162,16 @@ impl Target {
         match self {
             Self::None | Self::Caller | Self::User(..) => None,
             Self::Object(key) | Self::Shared(key, _) | Self::Wrapped { key, symmetric: true, .. } => {
-                Some((key.0, 0))
+                Some((key.0, NO_KEY))
             }
             Self::Wrapped { key, wrapping_key, symmetric: false } => Some((key.0, wrapping_key.0)),
             Self::Created | Self::Unwrapped { .. } => {
-                let private = created.iter().find(|info| info.class != ObjectClass::PublicKey);
+                let private_or_secret = created.iter().find(|info| info.class != ObjectClass::PublicKey);
                 let public = created.iter().find(|info| info.class == ObjectClass::PublicKey);
-                Some((private.map_or(0, |info| info.handle.0), public.map_or(0, |info| info.handle.0)))
+                Some((
+                    private_or_secret.map_or(NO_KEY, |info| info.handle.0),
+                    public.map_or(NO_KEY, |info| info.handle.0),
+                ))
             }
         }
     }
@@ -181,8 +188,8 @@ impl CommonFields {
     }
 }
 
-/// Returns the role of a signature's approver. A file of signatures may omit the roles, but two users never
-/// have the same name, so the name determines the role.
+/// Returns the role of the user who made a signature. The client may omit the role. It's then looked up by
+/// name, which is unambiguous because two users never have the same name.
 fn approver_role(signature: &Signature, replica: &Replica) -> Role {
     match signature.role {
         Some(role) => role,

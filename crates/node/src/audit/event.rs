@@ -11,6 +11,9 @@ use crate::users::appliance_user;
 /// The session handles of clients are higher.
 pub const NODE_SESSION: u32 = 0x0100_4001;
 
+/// The handle that [`Event::keys`] has in place of a missing key.
+pub(super) const NO_KEY: u64 = 0;
+
 /// One entry of the audit log. An event never contains key material or passwords.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
@@ -23,9 +26,10 @@ pub struct Event {
     /// The result of the command.
     pub outcome: HsmReturn,
     /// The handles of the affected keys: first the private or secret key, then the public key. A missing key
-    /// has the handle 0.
+    /// is logged as the handle 0.
     pub keys: Option<(u64, u64)>,
-    /// The affected user. The name is `None` if the request had no name and the role has no default user.
+    /// The affected user. The name is `None` if the request named no user, and the role has no default user
+    /// who is assumed in that case.
     pub user: Option<(Role, Option<UserName>)>,
     /// Free text for details that don't fit into the other fields.
     pub note: Option<String>,
@@ -78,7 +82,7 @@ impl Event {
     }
 
     pub(crate) fn about_key(self, handle: Handle) -> Self {
-        Self { keys: Some((handle.0, 0)), ..self }
+        Self { keys: Some((handle.0, NO_KEY)), ..self }
     }
 }
 
@@ -96,8 +100,8 @@ pub fn beginning(kind: Beginning, replica: &Replica) -> Vec<Event> {
         Event::by_node(opcode::INIT_DONE),
     ];
 
-    // A cluster that is created with users is never activated by a request, so the log starts with the events
-    // that activating it and creating its users would have caused.
+    // If the cluster was created with users, no request will activate it or create these users. The log
+    // therefore starts with the events that those requests would have caused.
     for (role, name, _) in replica.users() {
         events.push(match role {
             Role::Admin if name.as_str() == FIRST_OFFICER => {
@@ -115,12 +119,13 @@ pub fn end() -> Event {
     Event::by_node(opcode::END_MARKER_OPCODE)
 }
 
-/// Returns the event that reports a log which was tampered with. `note` describes the damage.
+/// Returns the event that reports tampering with the log. `note` describes the damage.
 pub fn log_damaged(note: String) -> Event {
     Event { note: Some(note), ..Event::by_node(opcode::LOG_DAMAGED) }
 }
 
-/// Returns the event that reports the deletion of audit records at the end of their retention period.
+/// Returns the event that reports the deletion of audit records at the end of their retention period. `note`
+/// becomes the event's free text.
 pub fn log_expired(note: String) -> Event {
     Event { note: Some(note), ..Event::by_node(opcode::LOG_EXPIRED) }
 }

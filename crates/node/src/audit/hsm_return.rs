@@ -17,7 +17,7 @@ pub struct HsmReturn {
 /// this number plus its PKCS#11 code.
 const STRONGROOM_CODE_BASE: u32 = 0x5000_0000;
 /// Strongroom's code for `RET_MXN_AUTH_FAILED`. AWS has published the name of that error, but not its number.
-const NO_QUORUM: u32 = 0x5001_0000;
+const QUORUM_NOT_REACHED: u32 = 0x5001_0000;
 /// AWS's code and text for a request about a user who doesn't exist.
 const UNKNOWN_USER: (u32, &str) = (0x9d, "user isn't initialized or user with this name doesn't exist");
 
@@ -25,11 +25,14 @@ impl HsmReturn {
     /// The result of a successful command.
     pub const SUCCESS: Self = Self { code: 0, text: Cow::Borrowed("HSM Return: SUCCESS") };
 
-    /// Returns the HSM's code and text for an error. `is_unknown_user` is `true` if the request was about a
-    /// user who doesn't exist, which the error deliberately doesn't reveal.
+    /// Returns the HSM's code and text for an error.
     ///
-    /// The codes 157 and 163 are from the AWS CloudHSM User Guide ("Interpreting HSM Audit Logs":
-    /// <https://github.com/awsdocs/aws-cloudhsm-user-guide>). AWS's other codes were observed on real clusters.
+    /// `is_unknown_user` is `true` if the request was about a user who doesn't exist. The error deliberately
+    /// hides this fact from the client, but the log records it.
+    ///
+    /// The codes 0x9d (157) and 0xa3 (163) are from the AWS CloudHSM User Guide
+    /// ("Interpreting HSM Audit Logs": <https://github.com/awsdocs/aws-cloudhsm-user-guide>). AWS's other
+    /// codes were observed on real clusters.
     pub(crate) fn from_error(error: &Error, is_unknown_user: bool, profile: Profile) -> Self {
         let (code, text) = match error.code {
             ReturnCode::PIN_INCORRECT if is_unknown_user => UNKNOWN_USER,
@@ -44,7 +47,7 @@ impl HsmReturn {
             {
                 (0xb3, "this operation violates the current configured/FIPS policies")
             }
-            ReturnCode::FUNCTION_REJECTED => (NO_QUORUM, "RET_MXN_AUTH_FAILED"),
+            ReturnCode::FUNCTION_REJECTED => (QUORUM_NOT_REACHED, "RET_MXN_AUTH_FAILED"),
             ReturnCode::ACTION_PROHIBITED => (0xc6, "key access is denied"),
             ReturnCode::USER_TYPE_INVALID => (0xdb, "invalid user type"),
             code => return Self::from_pkcs11_code(code),
@@ -52,7 +55,8 @@ impl HsmReturn {
         Self { code, text: Cow::Owned(format!("HSM Error: {text}")) }
     }
 
-    fn from_pkcs11_code(code: ReturnCode) -> Self {
+    /// Returns the result for an error that has no known code on CloudHSM.
+    pub(super) fn from_pkcs11_code(code: ReturnCode) -> Self {
         let number =
             u32::try_from(code.0).map_or(u32::MAX, |number| STRONGROOM_CODE_BASE.saturating_add(number));
         Self { code: number, text: Cow::Owned(format!("HSM Error: {code}")) }
@@ -85,7 +89,7 @@ mod tests {
         assert_eq!(code(ReturnCode::CURVE_NOT_SUPPORTED, false), 179);
         assert_eq!(code(ReturnCode::ACTION_PROHIBITED, false), 198);
         assert_eq!(code(ReturnCode::USER_TYPE_INVALID, false), 219);
-        assert_eq!(code(ReturnCode::FUNCTION_REJECTED, false), NO_QUORUM);
+        assert_eq!(code(ReturnCode::FUNCTION_REJECTED, false), QUORUM_NOT_REACHED);
     }
 
     #[test]

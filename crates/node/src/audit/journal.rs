@@ -1,5 +1,8 @@
 //! The node's side of the audit log. It passes events to the sink, and tracks the context that events need:
 //! the session handles and logins of clients, and the changes that this node is committing.
+//!
+//! A client logs in on one node, and then presents a ticket, which proves that login, to the other nodes.
+//! Each node logs the login once, when it first sees the password or the ticket.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -27,8 +30,8 @@ const MAX_FAILURES_PER_SECOND: u32 = 10;
 pub(crate) struct Journal {
     sink: OnceLock<Arc<dyn AuditSink>>,
     clients: Mutex<Clients>,
-    /// The records that this node's commits in progress write, with the number of such commits for each
-    /// record.
+    /// The keys of the records that this node is currently committing. Each value is the number of
+    /// unfinished commits that write the record.
     own_writes: Mutex<HashMap<RecordKey, usize>>,
     failure_limiter: Mutex<FailureLimiter>,
 }
@@ -36,8 +39,9 @@ pub(crate) struct Journal {
 /// Limits the rate at which failures of unauthenticated clients are logged.
 #[derive(Default)]
 struct FailureLimiter {
-    /// The second to which `logged` applies, counted since 1970.
+    /// The current second, counted since 1970.
     second: u64,
+    /// The number of failures that were logged in `second`.
     logged: u32,
     /// The number of failures that were dropped since the last logged failure.
     omitted: u64,
@@ -48,12 +52,14 @@ struct FailureLimiter {
 struct Clients {
     by_instance: HashMap<InstanceId, Client>,
     /// The number of session handles that the node has assigned.
-    assigned_sessions: u32,
+    assigned_session_count: u32,
 }
 
+/// One connected process.
 struct Client {
+    /// The session handle under which the log records the process.
     session: u32,
-    connections: usize,
+    connection_count: usize,
     /// The role, name and login epoch of each login that this node has logged for the process.
     logins: Vec<(Role, UserName, u64)>,
 }
@@ -88,7 +94,7 @@ impl Journal {
     }
 
     /// Writes the events of an unauthenticated client's failure, unless too many such failures were logged in
-    /// the current second.
+    /// the current second. `now` is in seconds since 1970.
     pub(crate) fn write_failure(&self, now: u64, events: &[Event]) -> Result<()> {
         let Some(omitted) = self.failure_limiter.lock().try_acquire(now) else { return Ok(()) };
 
@@ -99,8 +105,8 @@ impl Journal {
         self.write(events)
     }
 
-    /// Writes events when there is no client to report a failure to. After a failure, the sink retries the
-    /// events in its next write.
+    /// Writes events that belong to no request, so that no client can be told about a write error. The error
+    /// is only reported in the daemon's log, and the sink retries the events in its next write.
     pub(crate) fn write_best_effort(&self, events: &[Event]) {
         if let Err(error) = self.write(events) {
             tracing::error!("the audit log lags behind: {error}");
@@ -109,7 +115,7 @@ impl Journal {
 
     pub(crate) fn add_connection(&self, instance: InstanceId) {
         if self.is_enabled() {
-            self.clients.lock().get_or_insert(instance).connections += 1;
+            self.clients.lock().get_or_insert(instance).connection_count += 1;
         }
     }
 
@@ -128,13 +134,14 @@ impl Journal {
         self.write_best_effort(&events.collect::<Vec<_>>());
     }
 
-    /// Returns the session handle under which the log records a process.
+    /// Returns the session handle under which the log records a process. A new process is assigned the next
+    /// handle.
     pub(crate) fn session_handle(&self, instance: InstanceId) -> u32 {
         self.clients.lock().get_or_insert(instance).session
     }
 
-    /// Remembers a login whose request this node logs, so that the login isn't logged again when the client
-    /// presents its ticket.
+    /// Remembers a login that is logged as part of its own request, so that it isn't logged again when the
+    /// client presents its ticket.
     pub(crate) fn remember_login(&self, instance: InstanceId, principal: &Principal) {
         if self.is_enabled() {
             self.clients.lock().get_or_insert(instance).remember(principal);
@@ -151,7 +158,8 @@ impl Journal {
         let session = {
             let mut clients = self.clients.lock();
             let client = clients.get_or_insert(instance);
-            if !client.remember(principal) {
+            let is_new_login = client.remember(principal);
+            if !is_new_login {
                 return;
             }
             client.session
@@ -168,8 +176,8 @@ impl Journal {
         }
     }
 
-    /// Marks a change as this node's own until the returned guard is dropped. The change's request is logged
-    /// already, so [`Self::replication_events`] must not log the change again.
+    /// Marks a change as this node's own until the returned guard is dropped. The request that causes the
+    /// change has its own events, so [`Self::replication_events`] must not log the change again.
     pub(crate) fn track_commit(&self, change: &Change) -> CommitGuard<'_> {
         if !self.is_enabled() {
             return CommitGuard { journal: self, keys: Vec::new() };
@@ -219,8 +227,8 @@ impl Drop for CommitGuard<'_> {
 }
 
 impl FailureLimiter {
-    /// Counts a failure. Returns `None` if the failure must be omitted, and otherwise the number of failures
-    /// that were omitted before it.
+    /// Counts a failure. Returns `None` if this failure must be omitted from the log. Otherwise returns the
+    /// number of failures that were omitted since the last logged one.
     fn try_acquire(&mut self, now: u64) -> Option<u64> {
         if self.second != now {
             self.second = now;
@@ -240,9 +248,9 @@ impl Clients {
     /// Returns a process's entry. A new entry gets the next session handle.
     fn get_or_insert(&mut self, instance: InstanceId) -> &mut Client {
         self.by_instance.entry(instance).or_insert_with(|| {
-            self.assigned_sessions = self.assigned_sessions.wrapping_add(1);
-            let session = NODE_SESSION.wrapping_add(self.assigned_sessions);
-            Client { session, connections: 0, logins: Vec::new() }
+            self.assigned_session_count = self.assigned_session_count.wrapping_add(1);
+            let session = NODE_SESSION.wrapping_add(self.assigned_session_count);
+            Client { session, connection_count: 0, logins: Vec::new() }
         })
     }
 
@@ -251,8 +259,8 @@ impl Clients {
     fn remove_connection(&mut self, instance: InstanceId) -> Option<Client> {
         // The entry is missing if the client connected before the log was started.
         let client = self.by_instance.get_mut(&instance)?;
-        client.connections = client.connections.saturating_sub(1);
-        if client.connections > 0 {
+        client.connection_count = client.connection_count.saturating_sub(1);
+        if client.connection_count > 0 {
             return None;
         }
         self.by_instance.remove(&instance)

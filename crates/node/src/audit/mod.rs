@@ -4,10 +4,11 @@
 //! AWS CloudHSM, the node doesn't record uses of keys, searches or requests for random bytes. An
 //! [`AuditSink`] stores the events, and a node without a sink records nothing.
 //!
-//! `request_table.rs` assigns an opcode to each request, and `table` turns requests into events. `opcode`
-//! lists the opcodes, and `hsm_return` names the results. `replicated` creates the events for changes that
-//! other nodes committed, and `owner` those for actions of the daemon's owner. `journal` passes all events to
-//! the sink.
+//! - `audited_request` turns a request into events, with the opcode from `requests/request_table.rs`.
+//! - `replicated` creates the events for changes that other nodes committed.
+//! - `owner` creates the events for actions of the daemon's owner.
+//! - `opcode` lists the opcodes, and `hsm_return` the result codes.
+//! - `journal` passes all events to the sink.
 
 mod audited_request;
 mod event;
@@ -24,5 +25,5 @@ pub use hsm_return::{HsmReturn, is_failed_login};
 pub use opcode::{CommandType, LogType, Opcode};
 pub use owner::OwnerAction;
 
-pub(crate) use audited_request::{AuditedRequest, Entry, Target};
+pub(crate) use audited_request::{AuditRule, AuditedRequest, Target};
 pub(crate) use journal::Journal;

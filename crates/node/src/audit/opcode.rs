@@ -1,11 +1,17 @@
 //! The opcodes of the audit log.
 //!
 //! Names that start with `CN_` are AWS CloudHSM's (AWS CloudHSM User Guide, "HSM audit log reference":
-//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm-audit-log-reference.html>). The numbers below
-//! 0x5000, and the number of `CN_END_MARKER_OPCODE`, are AWS's as well. AWS doesn't publish the other
-//! numbers, so Strongroom assigns them from 0x5000.
+//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm-audit-log-reference.html>).
 //!
-//! The names of commands that only Strongroom has start with `SR_`. Their numbers start at 0x5100.
+//! | name | number | assigned by |
+//! |---|---|---|
+//! | `CN_…` | below 0x5000, and 0xffff | AWS |
+//! | `CN_…` | from 0x5000 | Strongroom, because AWS doesn't publish these numbers |
+//! | `SR_…` | from 0x5100 | Strongroom, for commands that CloudHSM doesn't have |
+//!
+//! A *masked* object or user is encrypted under the cluster's masking key, for the transfer to another node
+//! or to a clone. A *clone* is a cluster that has the same masking key, because it was restored from a
+//! backup.
 
 use strongroom_model::Role;
 
@@ -71,6 +77,7 @@ impl LogType {
     }
 }
 
+/// Defines the opcodes and [`ALL`] from rows of the form `CONSTANT = NAME_IN_THE_LOG number LogType;`.
 macro_rules! opcodes {
     ($($(#[$doc:meta])* $constant:ident = $name:ident $number:literal $log:ident;)*) => {
         $(
@@ -97,7 +104,7 @@ opcodes! {
     CREATE_CO = CN_CREATE_CO 0x4 User;
     /// A password is changed.
     CHANGE_PSWD = CN_CHANGE_PSWD 0x9 User;
-    /// A user logs in, or presents a ticket from another node to this node.
+    /// A user logs in, or a client proves to this node that it has logged in on another node.
     LOGIN = CN_LOGIN 0xd User;
     /// A user logs out on this node.
     LOGOUT = CN_LOGOUT 0xe User;

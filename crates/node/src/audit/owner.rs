@@ -1,8 +1,9 @@
-//! The audit events for actions that the daemon's owner performs on a cluster without a login.
+//! The audit events for actions that the daemon's owner performs on a cluster without a login. The owner is
+//! the operating system user who runs the daemon.
 
 use std::fmt;
 
-use strongroom_model::{Profile, ReturnCode, Role, UserName};
+use strongroom_model::{ReturnCode, Role, UserName};
 
 use super::{Event, HsmReturn, Opcode, opcode};
 
@@ -46,8 +47,8 @@ pub enum OwnerAction {
     ReplaceMaskingKey,
     /// The cluster was deleted.
     DeleteCluster,
-    /// A fault was injected or removed. The string is the whole message, and names the fault and who injected
-    /// it.
+    /// A fault was injected or removed. The string is the complete note for the log, including the fault and
+    /// who injected it.
     InjectFault(String),
     /// Another action succeeded. The string describes the action in the infinitive, such as "invite a
     /// machine".
@@ -64,9 +65,7 @@ impl OwnerAction {
         match self {
             Self::ResetPassword { role, user, .. } => event.about_user(*role, user),
             Self::Failed(_) => {
-                let outcome =
-                    HsmReturn::from_error(&ReturnCode::FUNCTION_FAILED.into(), false, Profile::Standard);
-                Event { outcome, ..event }
+                Event { outcome: HsmReturn::from_pkcs11_code(ReturnCode::FUNCTION_FAILED), ..event }
             }
             _ => event,
         }
@@ -90,9 +89,11 @@ impl OwnerAction {
     }
 }
 
+/// Formats the note of the action's event, such as "the daemon's owner deleted the cluster".
 impl fmt::Display for OwnerAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if !matches!(self, Self::InjectFault(_)) {
+        let has_complete_note = matches!(self, Self::InjectFault(_));
+        if !has_complete_note {
             f.write_str("the daemon's owner ")?;
         }
 

@@ -56,7 +56,8 @@ fn object_event(replica: &Replica, handle: Handle, new: Option<&Record>) -> Opti
 fn user_event(replica: &Replica, role: Role, name: &UserName, new: Option<&Record>) -> Option<Event> {
     let old = replica.user(role, name).map(|record| &record.value);
 
-    // CloudHSM logs the creation of the first officer as a new password of the unactivated admin.
+    // On CloudHSM, the first officer comes into being when the unactivated admin gets a password. Its
+    // creation is therefore logged as a password change.
     if role == Role::Admin && old.is_none() && !replica.is_initialized() {
         return Some(Event::by_node(opcode::CHANGE_PSWD).about_user(Role::UnactivatedAdmin, name));
     }
@@ -64,12 +65,13 @@ fn user_event(replica: &Replica, role: Role, name: &UserName, new: Option<&Recor
     let opcode = match (old, new) {
         (None, Some(Record::User(_))) => opcode::user_creation(role),
         (Some(_), None) => opcode::DELETE_USER,
+        // A stronger hash of the same password keeps the login epoch, and doesn't count as a password change.
         (Some(old), Some(Record::User(new))) if old.password != new.password && old.epoch != new.epoch => {
             opcode::CHANGE_PSWD
         }
         (Some(old), Some(Record::User(new))) if old.mfa != new.mfa => opcode::CHANGE_MFA,
         (Some(old), Some(Record::User(new))) if old.public_key != new.public_key => opcode::REGISTER_APPROVER,
-        // Only the count of failed logins has changed, or the cost of the password's hash.
+        // Other changes aren't logged, such as a new count of failed logins or a stronger hash.
         _ => return None,
     };
     Some(Event::by_node(opcode).about_user(role, name))
@@ -83,10 +85,14 @@ fn policy_event(replica: &Replica, policy: &Policy) -> Option<Event> {
         return None;
     }
 
+    // The settings consist of three quorum values and the token lifetimes. If no value has changed, a
+    // lifetime has.
     let has_new_values = old.user != new.user || old.quorum != new.quorum || old.cluster != new.cluster;
     Some(Event::by_node(if has_new_values { opcode::SET_M_VALUE } else { opcode::SET_TOKEN_TIMEOUT }))
 }
 
+/// Returns the event for new mutual TLS settings. Each request either adds a trust anchor, removes one, or
+/// sets the enforcement, so the number of anchors identifies the request.
 fn client_trust_event(replica: &Replica, new: &ClientTrust) -> Event {
     let old_anchor_count = replica.client_trust().map_or(0, |old| old.anchors.len());
     Event::by_node(match new.anchors.len().cmp(&old_anchor_count) {

@@ -17,7 +17,8 @@ pub(super) struct BaseKeys<'a> {
 }
 
 impl Caller<'_> {
-    /// Builds a key that wasn't generated here, but unwrapped, derived or decapsulated.
+    /// Builds a key that wasn't generated randomly on this node, but unwrapped, derived or agreed by key
+    /// encapsulation.
     ///
     /// `values` has the attributes that make up the key, such as `CKA_VALUE`. With `base_keys`, the key
     /// inherits `CKA_ALWAYS_SENSITIVE` and `CKA_NEVER_EXTRACTABLE`, which are false otherwise.
@@ -33,23 +34,22 @@ impl Caller<'_> {
         let subject = self.subject(class, Some(key_type));
         rules::check_supported(subject)?;
 
+        // In SoftHSM mode, a key on a Montgomery curve has the Edwards key type. It's parsed as what it
+        // really is, but keeps the stated type in its attributes.
         let real_type = if subject.is_softhsm { real_key_type(key_type, &values) } else { key_type };
         let (computed, key) =
-            import_key(class, real_type, &values).map_err(|error| invalid_key(origin, error))?;
+            import_key(class, real_type, &values).map_err(|error| map_invalid_key(origin, error))?;
         rules::check_imported(self.profile_settings, key_type, &overlay(&values, &computed))
-            .map_err(|error| invalid_key(origin, error))?;
+            .map_err(|error| map_invalid_key(origin, error))?;
 
         let material = merge(merge(class_and_type(class, key_type), values), computed);
-        let mut attributes = rules::build(subject, origin, template, &material)?;
+        let mut attributes = rules::build_attributes(subject, origin, template, &material)?;
         mark_not_local(&mut attributes, class);
 
         if let Some(base_keys) = base_keys {
-            let sensitive = attributes.bool(A::SENSITIVE) == Some(true);
-            let extractable = attributes.bool(A::EXTRACTABLE) == Some(true);
-            let (always_sensitive, never_extractable) =
-                base_keys.inheritance.history(base_keys.attributes, sensitive, extractable);
-            attributes.set(A::ALWAYS_SENSITIVE, always_sensitive);
-            attributes.set(A::NEVER_EXTRACTABLE, never_extractable);
+            let history = base_keys.inheritance.history(base_keys.attributes, &attributes);
+            attributes.set(A::ALWAYS_SENSITIVE, history.always_sensitive);
+            attributes.set(A::NEVER_EXTRACTABLE, history.never_extractable);
             attributes.set(A::LOCAL, self.profile_settings.has(Quirk::DerivedIsLocal));
         }
 
@@ -95,8 +95,8 @@ pub(crate) fn mark_not_local(attributes: &mut Attributes, class: ObjectClass) {
     }
 }
 
-/// Adds the attributes that `key` prescribes for new keys to the caller's `template`. `key_template` selects
-/// the prescription, such as `CKA_UNWRAP_TEMPLATE`.
+/// Adds the attributes that `key` prescribes for new keys to the caller's `template`. `key_template` is the
+/// attribute of `key` that lists them, such as `CKA_UNWRAP_TEMPLATE`.
 ///
 /// # Errors
 ///
@@ -128,7 +128,7 @@ pub(super) fn check_class(template: &Attributes, class: ObjectClass) -> Result<(
     Ok(())
 }
 
-/// Gives each byte of a DES key odd parity, by setting its lowest bit. Keys of other types stay unchanged.
+/// Gives each byte of a DES key odd parity by adjusting its lowest bit. Keys of other types stay unchanged.
 pub(super) fn set_des_parity(key_type: KeyType, value: &mut [u8]) {
     if !matches!(key_type, KeyType::Des | KeyType::Des2 | KeyType::Des3) {
         return;
@@ -157,8 +157,9 @@ pub(crate) fn overlay(base: &Attributes, overrides: &Attributes) -> Attributes {
     base.iter().chain(overrides.iter()).map(|(attribute, value)| (attribute, value.clone())).collect()
 }
 
-/// Reports invalid values of an unwrapped key as `CKR_WRAPPED_KEY_INVALID`. Other origins keep their error.
-fn invalid_key(origin: Origin, error: Error) -> Error {
+/// Converts the error for invalid key values. It becomes `CKR_WRAPPED_KEY_INVALID` if the key was unwrapped,
+/// and is unchanged otherwise.
+fn map_invalid_key(origin: Origin, error: Error) -> Error {
     match origin {
         Origin::Unwrap => Error { code: ReturnCode::WRAPPED_KEY_INVALID, ..error },
         _ => error,

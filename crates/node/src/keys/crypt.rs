@@ -1,4 +1,5 @@
-//! Signs, verifies, encrypts and decrypts, in one call or in parts.
+//! Signs, verifies, encrypts and decrypts, either in one call or as a multi-part operation. The protocol
+//! calls a multi-part operation a *stream*.
 
 use std::sync::Arc;
 
@@ -13,8 +14,10 @@ use crate::rules::{allowed, ciphertext_overhead};
 use crate::sessions::process_group::MultiPartOperation;
 
 impl Caller<'_> {
-    /// Signs data, or its digest if `digested` is `true`. A fault plan can choose an `unusual` kind of
-    /// signature.
+    /// Signs the operation's data. `digested` is `true` if the client has already hashed the data.
+    ///
+    /// For tests, the daemon can request an `unusual` signature: one that is valid but rare, such as an ECDSA
+    /// signature with a leading zero in `r`.
     pub(crate) fn sign(
         &self,
         operation: &Operation,
@@ -24,7 +27,7 @@ impl Caller<'_> {
         let Operation { key, mechanism, data } = operation;
         let key = self
             .authorize(*key, A::SIGN, mechanism, ck::CKF_SIGN, KeyRole::Key)?
-            .with_data_len(counted_len(data, digested))?
+            .check_data_len(counted_len(data, digested))?
             .into_key(self)?;
 
         let signature = UnusualAnswer::sign(unusual, mechanism.kind, || {
@@ -33,12 +36,13 @@ impl Caller<'_> {
         Ok(Response::Bytes(signature))
     }
 
-    /// Verifies a signature of data, or of its digest if `digested` is `true`.
+    /// Verifies a signature of the operation's data. `digested` is `true` if the client has already hashed
+    /// the data.
     pub(crate) fn verify(&self, operation: &Operation, digested: bool, signature: &[u8]) -> Result<Response> {
         let Operation { key, mechanism, data } = operation;
         let key = self
             .authorize(*key, A::VERIFY, mechanism, ck::CKF_VERIFY, KeyRole::Key)?
-            .with_data_len(counted_len(data, digested))?
+            .check_data_len(counted_len(data, digested))?
             .into_key(self)?;
 
         crypto::verify(&key, mechanism, input(data, digested), signature)?;
@@ -64,7 +68,7 @@ impl Caller<'_> {
         let Operation { key, mechanism, data } = operation;
         let key = self
             .authorize(key, A::ENCRYPT, &mechanism, ck::CKF_ENCRYPT, KeyRole::Key)?
-            .with_data_len(data.len())?
+            .check_data_len(data.len())?
             .into_key(self)?;
         Ok(Response::Bytes(crypto::encrypt_owned(&key, &mechanism, data)?))
     }
@@ -73,7 +77,7 @@ impl Caller<'_> {
         let Operation { key, mechanism, data } = operation;
         let key = self
             .authorize(key, A::DECRYPT, &mechanism, ck::CKF_DECRYPT, KeyRole::Key)?
-            .with_data_len(data.len().saturating_sub(ciphertext_overhead(&mechanism)))?
+            .check_data_len(data.len().saturating_sub(ciphertext_overhead(&mechanism)))?
             .into_key(self)?;
         Ok(Response::Bytes(crypto::decrypt_owned(&key, &mechanism, data)?))
     }
@@ -88,17 +92,18 @@ impl Caller<'_> {
             StreamKind::Verify => (A::VERIFY, ck::CKF_VERIFY, crypto::StreamKind::Verify),
         };
 
-        // The profile limits only the length of the plaintext. A ciphertext's tag and IV can be in any of its
-        // parts, so each part may be longer by that overhead.
+        // The profile limits the length of the plaintext. A ciphertext is longer by its tag and IV, which can
+        // be in any part, so each part of a decryption may exceed the limit by that overhead.
         let overhead = if kind == StreamKind::Decrypt { ciphertext_overhead(mechanism) } else { 0 };
         let authorized = self
             .authorize(*handle, usage, mechanism, purpose, KeyRole::Key)?
-            .with_data_len(data.len().saturating_sub(overhead))?;
-        let max_part_len = authorized.max_data().map(|max| max + overhead);
+            .check_data_len(data.len().saturating_sub(overhead))?;
+        let max_part_len = authorized.max_data_len().map(|max| max + overhead);
         let key = authorized.into_key(self)?;
 
         let mut stream = Stream::open(crypto_kind, &key, mechanism)?;
         let output = stream.update(data)?;
+        // The data that the operation buffers counts toward the node's memory limit.
         let reservation = self.node.memory.reserve(stream.held(), self.principal.is_some())?;
 
         let id = self.process_group.start_operation(MultiPartOperation {
@@ -124,28 +129,28 @@ impl Caller<'_> {
             ));
         }
 
-        let mut slot = operation.stream.lock();
-        let (mut stream, mut reservation) = slot.take().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
+        let mut state = operation.stream.lock();
+        let (mut stream, mut reservation) = state.take().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
         let result = stream.update(data).and_then(|output| {
             reservation.resize(stream.held(), self.principal.is_some())?;
             Ok(Response::Bytes(output))
         });
 
         if result.is_ok() {
-            *slot = Some((stream, reservation));
+            *state = Some((stream, reservation));
         } else {
             self.end_operation(id);
         }
         result
     }
 
-    /// Checks the length of a part against the caller's profile, without changing the operation. Dry runs use
-    /// this check instead of [`Self::update_stream`].
+    /// Checks the length of a part against the caller's profile, without changing the operation. A dry run,
+    /// which must have no effect, calls this method instead of [`Self::update_stream`].
     pub(crate) fn check_part_len(&self, id: u64, len: usize) -> Result<()> {
         if let Some(operation) = self.process_group.operation(id, self.session.instance)
             && let Some(allowed) = allowed(self.profile_settings, operation.mechanism)
         {
-            allowed.check_data(len)?;
+            allowed.check_data_len(len)?;
         }
         Ok(())
     }
@@ -181,6 +186,7 @@ impl Caller<'_> {
             ));
         };
 
+        // After a change of the login, the caller may no longer have access to the key.
         if operation.user.as_ref() != self.crypto_user() {
             self.end_operation(id);
             return Err(ReturnCode::KEY_HANDLE_INVALID.into());
@@ -192,7 +198,8 @@ impl Caller<'_> {
                 self.end_operation(id);
                 return Err(KeyRole::Key.map_missing_key(error));
             }
-            // The operation is kept, because a disconnected node may reconnect while the client retries.
+            // The node is disconnected. The operation isn't ended, because the node may reconnect while the
+            // client retries.
             Err(error) => return Err(error),
         }
         Ok(operation)
@@ -207,8 +214,8 @@ fn input(data: &[u8], digested: bool) -> Input<'_> {
     if digested { Input::Digest(data) } else { Input::Message(data) }
 }
 
-/// Returns the length that counts toward the profile's limit on data. A digest represents data of any length,
-/// so it counts as 0.
+/// Returns the length that counts toward the profile's limit on the data of one call. The limit doesn't apply
+/// to data that the client has already hashed, so a digest counts as 0 bytes.
 fn counted_len(data: &[u8], digested: bool) -> usize {
     if digested { 0 } else { data.len() }
 }

@@ -19,13 +19,13 @@ impl Caller<'_> {
     pub(crate) fn encapsulate(
         &self,
         mechanism: &Mechanism,
-        public: Handle,
+        public_handle: Handle,
         template: Attributes,
     ) -> Result<Response> {
         let public_key =
-            self.authorize(public, A::ENCAPSULATE, mechanism, ck::CKF_ENCAPSULATE, KeyRole::Key)?;
+            self.authorize(public_handle, A::ENCAPSULATE, mechanism, ck::CKF_ENCAPSULATE, KeyRole::Key)?;
         let (key_type, template) =
-            self.shared_secret_template(public_key.object(), A::ENCAPSULATE_TEMPLATE, template)?;
+            self.complete_secret_template(public_key.object(), A::ENCAPSULATE_TEMPLATE, template)?;
 
         let key = public_key.into_key(self)?;
         let Encapsulated { ciphertext, secret } = crypto::encapsulate(&key, mechanism)?;
@@ -38,17 +38,22 @@ impl Caller<'_> {
     pub(crate) fn decapsulate(
         &self,
         mechanism: &Mechanism,
-        private: Handle,
+        private_handle: Handle,
         ciphertext: &[u8],
         template: Attributes,
     ) -> Result<Response> {
-        let private_key =
-            self.authorize(private, A::DECAPSULATE, mechanism, ck::CKF_DECAPSULATE, KeyRole::Unwrapping)?;
+        let private_key = self.authorize(
+            private_handle,
+            A::DECAPSULATE,
+            mechanism,
+            ck::CKF_DECAPSULATE,
+            KeyRole::Unwrapping,
+        )?;
         let (key_type, template) =
-            self.shared_secret_template(private_key.object(), A::DECAPSULATE_TEMPLATE, template)?;
+            self.complete_secret_template(private_key.object(), A::DECAPSULATE_TEMPLATE, template)?;
 
-        // The new key inherits the private key's quorum values, so that using either key needs the same
-        // approvals.
+        // The new key inherits the private key's quorum values. Otherwise one approved decapsulation would
+        // yield a key that can be used without approvals.
         let on_token = template.bool(A::TOKEN) == Some(true);
         let acl = self.inherited_acl(private_key.object(), on_token)?;
 
@@ -58,8 +63,10 @@ impl Caller<'_> {
     }
 
     /// Completes the caller's template for a shared secret, and checks that the caller can create such a key.
+    /// Returns the new key's type and the completed template.
+    ///
     /// `key_template` is the attribute of `key` that prescribes attributes for the new key.
-    fn shared_secret_template(
+    fn complete_secret_template(
         &self,
         key: &StoredObject,
         key_template: A,
@@ -78,14 +85,14 @@ impl Caller<'_> {
         }
 
         let key_type = key_type_of(&template)?;
-        self.check_creation(class, &template)?;
+        self.authorize_creation(class, &template)?;
         Ok((key_type, template))
     }
 
     /// Stores a shared secret as a key. If the key is shorter than the secret, the trailing bytes are
     /// dropped.
     ///
-    /// The key has neither `CKA_LOCAL` nor `CKA_ALWAYS_SENSITIVE`, because the other party also knows the
+    /// The key's `CKA_LOCAL` and `CKA_ALWAYS_SENSITIVE` are false, because the other party also knows the
     /// secret.
     fn store_shared_secret(
         &self,
@@ -94,6 +101,7 @@ impl Caller<'_> {
         mut secret: Blob,
         acl: KeyAcl,
     ) -> Result<ObjectInfo> {
+        // An impossible length leaves the secret unchanged. Building the key then reports the mismatch.
         let requested_len = template.ulong(A::VALUE_LEN).and_then(|len| usize::try_from(len).ok());
         if let Some(len) = requested_len.or(key_type.only_len())
             && (1..secret.len()).contains(&len)
@@ -101,15 +109,10 @@ impl Caller<'_> {
             secret.truncate(len);
         }
 
+        let class = ObjectClass::SecretKey;
         let values = Attributes::new().with(A::VALUE, secret);
-        let key = self.build_external_key(
-            ObjectClass::SecretKey,
-            key_type,
-            Origin::Derive,
-            template,
-            values,
-            None,
-        )?;
+        let base_keys = None;
+        let key = self.build_external_key(class, key_type, Origin::Derive, template, values, base_keys)?;
         self.store(key.with_acl(acl))
     }
 }

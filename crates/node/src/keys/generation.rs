@@ -26,8 +26,8 @@ impl Caller<'_> {
         check_class(&template, class)?;
         let key_type = secret_key_type(spec, mechanism, &template)?;
 
-        // On CloudHSM, key types with a fixed length have no `CKA_VALUE_LEN`, so the template must not get
-        // one.
+        // The attribute rules require `CKA_VALUE_LEN`, so it's filled in if only one length is possible. That
+        // is skipped where the profile doesn't have the attribute, as for triple-DES keys on CloudHSM.
         let fixed_len = fixed_len(spec, key_type);
         if let Some(len) = fixed_len
             && template.ulong(A::VALUE_LEN).is_none()
@@ -41,7 +41,7 @@ impl Caller<'_> {
         rules::check_generated(self.profile_settings, key_type, &template)?;
         template.set(A::CLASS, class.to_ck());
         template.set(A::KEY_TYPE, key_type.to_ck());
-        let acl = self.check_creation(class, &template)?;
+        let acl = self.authorize_creation(class, &template)?;
         self.stop_if_dry_run()?;
 
         let len = match template.ulong(A::VALUE_LEN) {
@@ -59,6 +59,7 @@ impl Caller<'_> {
         let object = self.build_generated_key(subject, mechanism, &template, &material, key)?;
         let info = self.store(object.with_acl(acl))?;
 
+        // Some password-based mechanisms also return bytes, such as an IV. These need the longer response.
         if generated.output.is_empty() {
             return Ok(Response::Object(info));
         }
@@ -79,33 +80,34 @@ impl Caller<'_> {
         let subject = self.subject(class, Some(key_type));
         rules::check_supported(subject)?;
         rules::check_template(subject, Origin::Generate, template)?;
-        let acl = self.check_creation(class, template)?;
+        let acl = self.authorize_creation(class, template)?;
         self.stop_if_dry_run()?;
 
         let generated = crypto::generate_parameters(mechanism, template)
             .map_err(|error| self.redirect_if_canceled(error))?;
         let material = merge(class_and_type(class, key_type), generated.attributes).with(A::LOCAL, true);
-        let attributes = rules::build(subject, Origin::Generate, template, &material)?;
+        let attributes = rules::build_attributes(subject, Origin::Generate, template, &material)?;
         let info = self.store(self.new_object(attributes, None)?.with_acl(acl))?;
 
+        // A mechanism that returns its seed needs the longer response.
         if generated.seed.is_empty() {
             return Ok(Response::Object(info));
         }
         Ok(Response::Derived { keys: vec![info], written: generated.seed })
     }
 
-    /// Handles `C_GenerateKeyPair`, given the templates for the `public` and the `private` key.
+    /// Handles `C_GenerateKeyPair`.
     pub(crate) fn generate_pair(
         &self,
         mechanism: &Mechanism,
-        public: Attributes,
-        private: Attributes,
+        public_template: Attributes,
+        private_template: Attributes,
     ) -> Result<Response> {
-        // AWS's sample `eddsa_sign.c` generates EdDSA keys with `CKM_EC_KEY_PAIR_GEN`, so an Edwards curve in
-        // the template selects the mechanism for such curves.
+        // AWS's sample `eddsa_sign.c` generates EdDSA keys with `CKM_EC_KEY_PAIR_GEN`. To support that, the
+        // mechanism is replaced with the one for Edwards curves if the template names such a curve.
         let edwards_mechanism = Mechanism::plain(MechanismType::EC_EDWARDS_KEY_PAIR_GEN);
         let implies_edwards = mechanism.kind == MechanismType::EC_KEY_PAIR_GEN
-            && public.bytes(A::EC_PARAMS).is_some_and(is_edwards_curve);
+            && public_template.bytes(A::EC_PARAMS).is_some_and(is_edwards_curve);
         let mechanism = if implies_edwards { &edwards_mechanism } else { mechanism };
 
         let spec = match self.generator_spec(mechanism, ck::CKF_GENERATE_KEY_PAIR) {
@@ -114,28 +116,33 @@ impl Caller<'_> {
             Err(error) => return Err(error),
         };
         let key_type = spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
-        let acl = self.check_pair_templates(mechanism, key_type, &public, &private)?;
+        let acl = self.authorize_pair(mechanism, key_type, &public_template, &private_template)?;
 
-        // The length of a private Diffie-Hellman value is the only parameter in the private key's template.
-        let mut parameters = public.clone();
-        if let Some(bits) = private.ulong(A::VALUE_BITS) {
+        // The generator's parameters come from the public key's template. The exception is the length of a
+        // private Diffie-Hellman value.
+        let mut parameters = public_template.clone();
+        if let Some(bits) = private_template.ulong(A::VALUE_BITS) {
             parameters.set(A::VALUE_BITS, bits);
         }
         self.stop_if_dry_run()?;
 
-        // SoftHSM treats keys on Montgomery curves as Edwards keys.
+        // SoftHSM treats keys on Montgomery curves as Edwards keys. Such a pair keeps the Edwards key type,
+        // but needs the generator for Montgomery curves.
         let montgomery_mechanism = Mechanism::plain(MechanismType::EC_MONTGOMERY_KEY_PAIR_GEN);
-        let is_montgomery = self.node.imitates_softhsm() && real_key_type(key_type, &public) != key_type;
+        let is_montgomery =
+            self.node.imitates_softhsm() && real_key_type(key_type, &public_template) != key_type;
         let generator = if is_montgomery { &montgomery_mechanism } else { mechanism };
         let pair = crypto::generate_pair(generator, &parameters)
             .map_err(|error| self.redirect_if_canceled(error))?;
+
+        // A daemon for tests now starts to generate similar RSA keys in advance. Other daemons do nothing.
         crypto::prepare_keys_like(&pair.key);
 
         let public_key = self.build_pair_half(
             ObjectClass::PublicKey,
             key_type,
             mechanism,
-            &public,
+            &public_template,
             pair.public,
             pair.public_key,
         )?;
@@ -143,7 +150,7 @@ impl Caller<'_> {
             ObjectClass::PrivateKey,
             key_type,
             mechanism,
-            &private,
+            &private_template,
             pair.private,
             pair.key,
         )?;
@@ -153,9 +160,9 @@ impl Caller<'_> {
         Ok(Response::Pair { public, private })
     }
 
-    /// Checks both templates of a key pair before the pair is generated, which can take a second. Returns the
-    /// ACL for the private key. The public key gets no ACL, because every user can use it.
-    fn check_pair_templates(
+    /// Checks both templates before a key pair is generated, because the generation can take a second.
+    /// Returns the ACL for the private key. The public key gets no ACL, because every user can use it.
+    fn authorize_pair(
         &self,
         mechanism: &Mechanism,
         key_type: KeyType,
@@ -167,17 +174,19 @@ impl Caller<'_> {
             check_key_type(template, mechanism, key_type)?;
         }
 
+        // These attributes serve only to check the templates. They are built again with the key material.
         let public_subject = self.subject(ObjectClass::PublicKey, Some(key_type));
         let private_subject = self.subject(ObjectClass::PrivateKey, Some(key_type));
-        let public_attributes = rules::build(public_subject, Origin::Generate, public, &Attributes::new())?;
+        let public_attributes =
+            rules::build_attributes(public_subject, Origin::Generate, public, &Attributes::new())?;
         let private_attributes =
-            rules::build(private_subject, Origin::Generate, private, &Attributes::new())?;
+            rules::build_attributes(private_subject, Origin::Generate, private, &Attributes::new())?;
         if self.profile_settings.is_strict() {
             rules::check_key_pair(&public_attributes, &private_attributes)?;
         }
         rules::check_generated(self.profile_settings, key_type, public)?;
 
-        let acl = self.check_creation(ObjectClass::PrivateKey, private)?;
+        let acl = self.authorize_creation(ObjectClass::PrivateKey, private)?;
         self.check_capacity(ObjectClass::PublicKey, public)?;
         Ok(acl)
     }
@@ -206,7 +215,7 @@ impl Caller<'_> {
         material: &Attributes,
         key: Key,
     ) -> Result<StoredObject> {
-        let mut attributes = rules::build(subject, Origin::Generate, template, material)?;
+        let mut attributes = rules::build_attributes(subject, Origin::Generate, template, material)?;
         mark_local(&mut attributes, subject.class, mechanism);
         Ok(self.new_object(attributes, Some(key))?.with_provenance(Origin::Generate, template))
     }
@@ -216,8 +225,8 @@ impl Caller<'_> {
         Ok(rules::check_mechanism(self.profile_settings, mechanism, purpose)?.spec)
     }
 
-    /// Gives an invalid key size the return code of AWS's library, if the cluster imitates that library's
-    /// codes.
+    /// If the cluster imitates the return codes of AWS's library, reports an invalid key size as that library
+    /// does.
     fn recode_size_error(&self, error: Error) -> Error {
         match error.code {
             ReturnCode::KEY_SIZE_RANGE => {
@@ -227,7 +236,8 @@ impl Caller<'_> {
         }
     }
 
-    /// Rewords the rejection of the mechanism for Edwards curves, for a caller who has named only the curve.
+    /// Converts the error that rejects the Edwards mechanism. The caller named only a curve and not this
+    /// mechanism, so the message is reworded to refer to the curve.
     fn unsupported_edwards_curve(&self, error: &Error) -> Error {
         let mechanism_name = MechanismType::EC_EDWARDS_KEY_PAIR_GEN.to_string();
         let message = error.message.replace(&mechanism_name, "an Edwards curve");
@@ -240,16 +250,16 @@ impl Caller<'_> {
 /// A mechanism for generic secrets can also generate a key for one specific HMAC, and PBKDF2 can generate a
 /// secret key of any type.
 fn secret_key_type(spec: &MechanismSpec, mechanism: &Mechanism, template: &Attributes) -> Result<KeyType> {
-    let mechanism_type = spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
+    let mechanism_key_type = spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
     let requested = template.ulong(A::KEY_TYPE);
-    let key_type = if mechanism_type == KeyType::GenericSecret && requested.is_some() {
+    let key_type = if mechanism_key_type == KeyType::GenericSecret && requested.is_some() {
         key_type_of(template)?
     } else {
-        mechanism_type
+        mechanism_key_type
     };
 
     let can_generate =
-        key_type.serves(mechanism_type) || (spec.algorithm == Algorithm::Pbkdf2 && key_type.is_secret());
+        key_type.serves(mechanism_key_type) || (spec.algorithm == Algorithm::Pbkdf2 && key_type.is_secret());
     let matches_template = requested.is_none_or(|requested| requested == key_type.to_ck());
     if !can_generate || !matches_template {
         return Err(Error::new(
@@ -262,6 +272,7 @@ fn secret_key_type(spec: &MechanismSpec, mechanism: &Mechanism, template: &Attri
 
 /// Returns the length of a key in bytes, if the mechanism or the key type allows only one length.
 fn fixed_len(spec: &MechanismSpec, key_type: KeyType) -> Option<usize> {
+    // These mechanisms have a single key size, so their minimum size is that size.
     match spec.algorithm {
         Algorithm::Pkcs12Pbe if key_type.only_len().is_none() => usize::try_from(spec.min_key).ok(),
         Algorithm::TlsPreMasterGen => usize::try_from(spec.min_key).ok(),
@@ -292,7 +303,8 @@ fn mark_local(attributes: &mut Attributes, class: ObjectClass, mechanism: &Mecha
     }
 }
 
-/// Returns whether a curve's OID in DER is that of Ed25519 or Ed448 (RFC 8410 section 3).
+/// Returns whether a DER-encoded OID is Ed25519 (1.3.101.112) or Ed448 (1.3.101.113), as defined in RFC 8410
+/// section 3.
 fn is_edwards_curve(oid: &[u8]) -> bool {
-    matches!(oid, [6, 3, 0x2b, 0x65, 0x70 | 0x71])
+    matches!(oid, [0x06, 0x03, 0x2b, 0x65, 0x70 | 0x71])
 }

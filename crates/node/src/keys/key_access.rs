@@ -1,5 +1,8 @@
-//! Authorizes the use of a key: checks the key's attributes, its availability on enough nodes, and its
-//! quorum.
+//! Authorizes the use of a key. The checks cover:
+//!
+//! - the key's attributes, such as its type and its usages;
+//! - the key's availability: a client can require that a token key exists on at least two nodes;
+//! - the key's quorum values, which are the numbers of users who must approve its use or its management.
 
 use std::sync::Arc;
 
@@ -25,8 +28,11 @@ const TOO_FEW_NODES: &str =
 /// The role of a key in an operation, which determines the return codes for an unsuitable key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KeyRole {
+    /// The key of any operation other than the following.
     Key,
+    /// The key that wraps another key.
     Wrapping,
+    /// The key that unwraps or decapsulates another key.
     Unwrapping,
 }
 
@@ -40,7 +46,16 @@ pub(crate) struct AuthorizedKey {
     key: Arc<Key>,
     /// The mechanism's row of the mechanism table.
     pub(crate) spec: &'static MechanismSpec,
+    /// The mechanism's limits under the caller's profile.
     allowed: Allowed,
+}
+
+/// The approvals that one key needs for an operation.
+struct RequiredApprovals {
+    key: Handle,
+    service: Service,
+    /// The number of approvals. A value of 0 or 1 means that none are needed.
+    count: u8,
 }
 
 impl Caller<'_> {
@@ -64,6 +79,8 @@ impl Caller<'_> {
             _ => return Err(role.handle_invalid().into()),
         };
         let is_softhsm = self.node.imitates_softhsm();
+        // In SoftHSM mode the officer is exempt from the permission check for using keys, so private objects
+        // must be rejected here.
         if is_softhsm && object.is(A::PRIVATE) && self.crypto_user().is_none() {
             return Err(Error::new(ReturnCode::USER_NOT_LOGGED_IN, "the SO can't use a private object"));
         }
@@ -76,15 +93,16 @@ impl Caller<'_> {
             return Err(Error::new(role.type_inconsistent(), message));
         }
 
-        // Deriving the public key needs no usage, because a user who sees a private key can read its public
-        // key anyway (PKCS#11 3.2 section 6.43). `CKA_DERIVE` may be false, since the public key inherits
-        // that value.
+        // Deriving the public key is exempt from the usage check, because a user who sees a private key can
+        // read its public key anyway (PKCS#11 3.2 section 6.43). Requiring `CKA_DERIVE` would also force that
+        // usage on the public key, which inherits it.
         let derives_public_key = spec.algorithm == Algorithm::PublicFromPrivate;
         if !derives_public_key && !object.is(usage) {
             let message = format!("the key can't be used for this, because its {usage} is false");
             return Err(Error::new(ReturnCode::KEY_FUNCTION_NOT_PERMITTED, message));
         }
 
+        // In SoftHSM mode, `CKA_ALLOWED_MECHANISMS` doesn't restrict RSA encryption.
         let ignores_allowed_mechanisms =
             is_softhsm && usage == A::ENCRYPT && leniency::encrypts_unlisted(mechanism.kind);
         if !ignores_allowed_mechanisms {
@@ -96,6 +114,7 @@ impl Caller<'_> {
         self.check_available(handle, &located)?;
 
         let mut key = object.key(&self.node.masking)?;
+        // HMAC accepts only generic secrets, so this request uses a copy of the AES key with that type.
         if is_aes_for_hmac && let Key::Secret(secret) = &*key {
             key = Arc::new(Key::Secret(SecretKey { key_type: KeyType::GenericSecret, ..secret.clone() }));
         }
@@ -134,7 +153,9 @@ impl Caller<'_> {
             return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));
         }
 
-        // An RSA signature without padding is the same as a decryption (docs/reference/attacks.md, A22).
+        // Signing with raw RSA is the same operation as decrypting, so it would let a signing key decrypt.
+        // The `strict` profile therefore requires an explicit entry in the list (docs/reference/attacks.md,
+        // A22).
         if self.profile_settings.is_strict() && spec.algorithm == Algorithm::RsaX509 {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
@@ -175,7 +196,7 @@ impl Caller<'_> {
     ///
     /// `CKR_FUNCTION_FAILED` if too few nodes are connected.
     pub(crate) fn check_available(&self, handle: Handle, located: &Located) -> Result<()> {
-        let is_token_key = located.version.is_some() && located.object.class().is_key();
+        let is_token_key = located.is_token_object() && located.object.class().is_key();
         if !is_token_key || self.has_enough_nodes() {
             return Ok(());
         }
@@ -202,26 +223,27 @@ impl Caller<'_> {
     }
 
     fn has_enough_nodes(&self) -> bool {
-        // A forecast evaluates the application, so the size of this cluster must not affect the result.
+        // A forecast predicts whether the application would work on CloudHSM. The size of this cluster is
+        // irrelevant to that, so a forecast always passes.
         self.staleness.is_forecast
             || !self.hello.availability.needs_two_nodes(self.profile)
             || self.node.cluster_handle.connected_count() >= MIN_NODES_WITH_KEY
     }
 
-    /// Checks the approvals for the use of keys, and deletes their quorum tokens in one atomic commit before
-    /// the keys are used. Each entry has a key's handle, the quorum service, and the number of required
-    /// approvals.
-    fn consume_approvals(&self, keys: &[(Handle, Service, u8)]) -> Result<()> {
-        if keys.iter().all(|(_, _, required)| *required <= 1) {
+    /// Checks that the request has the required approvals, and deletes their quorum tokens in one atomic
+    /// commit. The keys are used only afterwards, so each token allows at most one use.
+    fn consume_approvals(&self, requirements: &[RequiredApprovals]) -> Result<()> {
+        if requirements.iter().all(|required| required.count <= 1) {
             return Ok(());
         }
 
         self.commit(|replica| {
             let mut change = Change::default();
-            for (handle, service, required) in keys {
-                // A key that wraps itself has two entries. Both use the same token, which is deleted only
-                // once.
-                let approval = self.check_approval(replica, *service, Some(*handle), *required)?;
+            for required in requirements {
+                // A key that wraps itself is listed twice. Both entries use the same token, and
+                // `with_approval` deletes that token only once.
+                let approval =
+                    self.check_approval(replica, required.service, Some(required.key), required.count)?;
                 change = change.with_approval(approval);
             }
             Ok((change, ()))
@@ -229,9 +251,21 @@ impl Caller<'_> {
     }
 }
 
+impl RequiredApprovals {
+    fn for_use(key: Handle, object: &StoredObject) -> Self {
+        Self { key, service: Service::KeyUsage, count: object.acl.use_quorum }
+    }
+
+    /// Returns the requirement for a key that wraps, unwraps or is wrapped.
+    fn for_wrapping(key: Handle, object: &StoredObject) -> Self {
+        let (service, count) = object.acl.wrap_quorum();
+        Self { key, service, count }
+    }
+}
+
 impl AuthorizedKey {
-    /// Wraps a data object that is used as a key. The use needs no further permission, because a user who can
-    /// see a data object can also read its value.
+    /// Treats a data object as an authorized key. No further permission is needed, because a user who can see
+    /// a data object can also read its value.
     pub(crate) fn from_data_object(
         handle: Handle,
         object: Arc<StoredObject>,
@@ -250,25 +284,25 @@ impl AuthorizedKey {
         Arc::clone(&self.object)
     }
 
-    /// Checks that the profile allows `len` bytes of data in one call, and returns `self`.
+    /// Checks that the profile allows `len` bytes of data in one call. Returns `self` for chaining.
     ///
     /// # Errors
     ///
     /// `CKR_DATA_LEN_RANGE` if the data is too long.
-    pub(crate) fn with_data_len(self, len: usize) -> Result<Self> {
-        self.allowed.check_data(len)?;
+    pub(crate) fn check_data_len(self, len: usize) -> Result<Self> {
+        self.allowed.check_data_len(len)?;
         Ok(self)
     }
 
     /// Returns the maximum length of the data in one call, in bytes, if the profile has such a limit.
-    pub(crate) fn max_data(&self) -> Option<usize> {
+    pub(crate) fn max_data_len(&self) -> Option<usize> {
         self.allowed.max_data
     }
 
     /// Returns the key for one use, and consumes the approval that the use needs.
     pub(crate) fn into_key(self, caller: &Caller<'_>) -> Result<Arc<Key>> {
         caller.stop_if_dry_run()?;
-        caller.consume_approvals(&[(self.handle, Service::KeyUsage, self.object.acl.use_quorum)])?;
+        caller.consume_approvals(&[RequiredApprovals::for_use(self.handle, &self.object)])?;
         Ok(self.key)
     }
 
@@ -276,26 +310,30 @@ impl AuthorizedKey {
     pub(crate) fn into_keys(keys: Vec<Self>, caller: &Caller<'_>) -> Result<Vec<Arc<Key>>> {
         caller.stop_if_dry_run()?;
 
-        let quorums = keys.iter().map(|key| (key.handle, Service::KeyUsage, key.object.acl.use_quorum));
-        caller.consume_approvals(&quorums.collect::<Vec<_>>())?;
+        let requirements = keys.iter().map(|key| RequiredApprovals::for_use(key.handle, &key.object));
+        caller.consume_approvals(&requirements.collect::<Vec<_>>())?;
         Ok(keys.into_iter().map(|authorized| authorized.key).collect())
     }
 
-    /// Returns the key for wrapping `target`, or for unwrapping if `target` is `None`. Consumes the approvals
-    /// that this key and the target need.
+    /// Returns the key for wrapping `target`, and consumes the approvals that both keys need.
     pub(crate) fn into_wrapping_key(
         self,
         caller: &Caller<'_>,
-        target: Option<(Handle, &StoredObject)>,
+        target_handle: Handle,
+        target: &StoredObject,
     ) -> Result<Arc<Key>> {
         caller.stop_if_dry_run()?;
+        caller.consume_approvals(&[
+            RequiredApprovals::for_wrapping(self.handle, &self.object),
+            RequiredApprovals::for_wrapping(target_handle, target),
+        ])?;
+        Ok(self.key)
+    }
 
-        let keys = [(self.handle, &*self.object)].into_iter().chain(target);
-        let quorums = keys.map(|(handle, object)| {
-            let (service, required) = object.acl.wrap_quorum();
-            (handle, service, required)
-        });
-        caller.consume_approvals(&quorums.collect::<Vec<_>>())?;
+    /// Returns the key for unwrapping, and consumes the approval that the key needs.
+    pub(crate) fn into_unwrapping_key(self, caller: &Caller<'_>) -> Result<Arc<Key>> {
+        caller.stop_if_dry_run()?;
+        caller.consume_approvals(&[RequiredApprovals::for_wrapping(self.handle, &self.object)])?;
         Ok(self.key)
     }
 }
@@ -308,7 +346,8 @@ impl StoredObject {
 }
 
 impl KeyRole {
-    /// Replaces `CKR_OBJECT_HANDLE_INVALID` with the return code for an invalid handle of a key in this role.
+    /// Replaces `CKR_OBJECT_HANDLE_INVALID` with this role's code, such as `CKR_WRAPPING_KEY_HANDLE_INVALID`.
+    /// Other errors are unchanged.
     pub(crate) fn map_missing_key(self, error: Error) -> Error {
         match error.code {
             ReturnCode::OBJECT_HANDLE_INVALID => Error { code: self.handle_invalid(), ..error },

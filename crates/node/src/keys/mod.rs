@@ -2,7 +2,8 @@
 //!
 //! Every use of a key is authorized in `key_access`. `crypt` signs and encrypts. New keys come from
 //! `generation`, `derivation`, `encapsulation` and `wrapping`, which share the helpers in `construction`.
-//! `sharing` manages the ACLs of keys, and `unique_ids` has an optional rule for their IDs.
+//! `sharing` manages the ACLs of keys, and `unique_ids` enforces an optional rule against duplicate
+//! `CKA_ID`s.
 
 pub(crate) mod construction;
 mod crypt;

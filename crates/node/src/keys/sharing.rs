@@ -1,10 +1,13 @@
-//! Shares keys, and checks the ACLs of new keys. A key's ACL lists the users with whom the key is shared, and
-//! has the key's quorum values.
+//! Shares keys, and checks the ACLs of new keys.
 //!
-//! A user with whom a key is shared can use the key and read its attributes. Only the owner can change,
-//! share, wrap, copy and destroy the key (AWS CloudHSM User Guide, "key share":
-//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-share.html>). Wrapping one's own key
-//! with a shared key counts as a use of the shared key.
+//! A key's ACL lists the *sharees*: the users with whom the key is shared. It also has the key's two *quorum
+//! values*: the numbers of users who must approve the use and the management of the key. A key is
+//! *quorum-protected* if one of these values is above 1.
+//!
+//! A sharee can use the key and read its attributes. Only the owner can change, share, wrap, copy and destroy
+//! the key (AWS CloudHSM User Guide, "key share":
+//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-share.html>).
+//! Wrapping one's own key with a shared key counts as a use of the shared key.
 
 use std::sync::Arc;
 
@@ -15,7 +18,7 @@ use strongroom_wire::{Ownership, QuorumSettings, Request, Response};
 
 use crate::access::{Caller, Located};
 use crate::objects::stored_object::StoredObject;
-use crate::quorum::invalid_value;
+use crate::quorum::invalid_quorum_value;
 use crate::state::{Change, Expect, Record, RecordKey, Replica};
 use crate::users::permissions::Permission;
 
@@ -53,10 +56,12 @@ impl Caller<'_> {
         Ok(Response::Done)
     }
 
-    /// Returns the check that makes a commit fail if a crypto user is deleted first. Without the check, a
-    /// later user with the same name could get the object that the change gives to this user.
+    /// Returns the commit check that fails if a crypto user is deleted before the commit, or `None` if the
+    /// user doesn't exist. Without the check, a later user with the same name could get the object that the
+    /// change gives to this user.
     ///
-    /// If the user's record is stale on this node, the check accepts any version of the record.
+    /// If this node has missed a change of the user's record, it doesn't know the current version. The check
+    /// then only requires that the record exists.
     pub(crate) fn user_existence_check(
         &self,
         replica: &Replica,
@@ -74,7 +79,7 @@ impl Caller<'_> {
         Ok(Response::Ownership(Ownership { owner: object.owner.clone(), acl: object.acl.clone() }))
     }
 
-    /// Validates and returns the ACL that the request has for a new key. Most requests have an empty ACL.
+    /// Validates and returns the ACL that the request specifies for a new key. In most requests it's empty.
     ///
     /// # Errors
     ///
@@ -113,7 +118,7 @@ impl Caller<'_> {
         }
 
         if !has_enough_approvers(acl) {
-            return Err(invalid_value());
+            return Err(invalid_quorum_value());
         }
         self.check_sharee_count(acl)?;
         Ok(acl.clone())
@@ -121,7 +126,7 @@ impl Caller<'_> {
 
     fn check_quorum_values(&self, acl: &KeyAcl) -> Result<()> {
         if max_quorum(acl) > QuorumSettings::MAX {
-            return Err(invalid_value());
+            return Err(invalid_quorum_value());
         }
 
         // CloudHSM requires that either both quorum values are above 1, or neither is. AWS's guide doesn't
@@ -167,7 +172,7 @@ impl Caller<'_> {
             return self.check_ownership(base);
         }
 
-        if self.profile_settings.has(Quirk::SharingLimits) && !self.manages(base) {
+        if self.profile_settings.has(Quirk::SharingLimits) && !self.has_owner_rights(base) {
             let message = "on CloudHSM, only a key's owner can derive from it";
             return Err(Quirk::SharingLimits.refusal(ReturnCode::ACTION_PROHIBITED, message));
         }
@@ -192,7 +197,8 @@ impl Caller<'_> {
             ));
         }
 
-        // The caller owns the derived key, and shares it with all other users of the base key.
+        // The caller will own the derived key, so the base key's owner and sharees become its sharees, except
+        // for the caller.
         let share_with = base.users().filter(|user| self.crypto_user() != Some(user)).cloned().collect();
         Ok(KeyAcl { share_with, ..base.acl.clone() })
     }
@@ -222,10 +228,11 @@ pub(crate) fn max_quorum(acl: &KeyAcl) -> u8 {
     acl.manage_quorum.max(acl.use_quorum)
 }
 
-/// Returns whether a key has enough users to reach both of its quorum values. The owner can also approve.
+/// Returns whether a key has enough users to reach both of its quorum values.
 pub(crate) fn has_enough_approvers(acl: &KeyAcl) -> bool {
-    let approvers = 1 + acl.share_with.len();
-    approvers >= usize::from(max_quorum(acl))
+    // The owner can approve too.
+    let approver_count = acl.share_with.len() + 1;
+    approver_count >= usize::from(max_quorum(acl))
 }
 
 /// Checks that a key can be shared with a user, who must be an existing crypto user other than the owner.
@@ -240,11 +247,11 @@ pub(crate) fn check_sharee(replica: &Replica, owner: &UserName, user: &UserName)
 }
 
 /// Checks that an object is a secret or private key on the token.
-fn check_shareable(Located { object, version }: &Located) -> Result<()> {
-    let message = match object.class() {
+fn check_shareable(located: &Located) -> Result<()> {
+    let message = match located.object.class() {
         ObjectClass::PublicKey => "public keys can't be shared or unshared: every crypto user can use them",
         class if !class.is_key() => "only keys can be shared",
-        _ if version.is_none() => "session keys can't be shared: make it a token key first",
+        _ if !located.is_token_object() => "session keys can't be shared: make it a token key first",
         _ => return Ok(()),
     };
     Err(Error::new(ReturnCode::ACTION_PROHIBITED, message))

@@ -1,5 +1,5 @@
-//! Enforces the quirk `unique-ids`: no two keys have the same `CKA_ID`, as AWS CloudHSM's older tools require
-//! (AWS CloudHSM User Guide, "Key Attribute Reference":
+//! Enforces the optional rule (or *quirk*) `unique-ids`: no two keys have the same `CKA_ID`. AWS CloudHSM's
+//! older tools require this (AWS CloudHSM User Guide, "Key Attribute Reference":
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/key-attribute-table.html>).
 
 use strongroom_model::{
@@ -11,8 +11,8 @@ use crate::objects::stored_object::StoredObject;
 use crate::state::{CommitConstraint, Replica};
 
 impl Caller<'_> {
-    /// Checks that no new key has the ID of another new key, of a token key, or of a session key of the same
-    /// client.
+    /// Checks that no new key has the ID of another new key, of a token key, or of one of the client's
+    /// session keys.
     ///
     /// # Errors
     ///
@@ -28,14 +28,15 @@ impl Caller<'_> {
                 }
             }
 
-            // Only the check for token keys is needed here. A commit computes its own constraints.
+            // This call checks the token keys. Its constraints are discarded, because nothing is committed
+            // here.
             self.unique_id_constraints(&self.node.replica.read(), *handle, object)?;
         }
         Ok(())
     }
 
-    /// Checks that no other token key has a key's ID. Returns the constraints that keep this true until the
-    /// commit.
+    /// Checks that no other token key has the ID of `object`. Returns constraints that make the commit fail
+    /// if another request takes the ID in the meantime.
     ///
     /// # Errors
     ///
@@ -62,13 +63,15 @@ impl Caller<'_> {
         let mut has_match = false;
         self.process_group.search(template, None, |other_handle, other| {
             has_match = other_handle != handle && other.matches(template);
+            // The search continues while the closure returns `true`.
             !has_match
         });
         has_match
     }
 
     /// Returns the search templates that match the keys whose ID would conflict with that of `object`. The
-    /// public and the private key of a pair may have the same ID.
+    /// public and the private key of a pair may have the same ID. The list is empty if the rule is off, or if
+    /// the object has no ID.
     fn conflict_templates(&self, object: &StoredObject) -> Vec<Attributes> {
         use ObjectClass::{PrivateKey, PublicKey, SecretKey};
 

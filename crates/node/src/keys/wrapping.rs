@@ -17,29 +17,36 @@ use crate::rules::{self, Origin, missing_attribute};
 const KEY_WRAP_BLOCK_LEN: usize = 8;
 
 impl Caller<'_> {
-    /// Handles `C_WrapKey`: encrypts the key `key` with the key `wrapping`.
-    pub(crate) fn wrap_key(&self, mechanism: &Mechanism, wrapping: Handle, key: Handle) -> Result<Response> {
-        let located = self.locate(key).map_err(|error| KeyRole::Key.map_missing_key(error))?;
-        let wrapper = self.authorize(wrapping, A::WRAP, mechanism, ck::CKF_WRAP, KeyRole::Wrapping)?;
+    /// Handles `C_WrapKey`: encrypts the target key with the wrapping key.
+    pub(crate) fn wrap_key(
+        &self,
+        mechanism: &Mechanism,
+        wrapping_handle: Handle,
+        target_handle: Handle,
+    ) -> Result<Response> {
+        let located = self.locate(target_handle).map_err(|error| KeyRole::Key.map_missing_key(error))?;
+        let wrapper = self.authorize(wrapping_handle, A::WRAP, mechanism, ck::CKF_WRAP, KeyRole::Wrapping)?;
         let target = &*located.object;
         self.check_ownership(target)?;
-        self.check_available(key, &located)?;
+        self.check_available(target_handle, &located)?;
         self.check_wrappable(mechanism, &wrapper, target)?;
 
-        let wrapping_key = wrapper.into_wrapping_key(self, Some((key, target)))?;
+        let wrapping_key = wrapper.into_wrapping_key(self, target_handle, target)?;
         let mut plaintext = match &*target.key(&self.node.masking)? {
             Key::Secret(secret) => secret.value.clone(),
             private => crypto::to_pkcs8(private)?,
         };
 
-        // SoftHSM fills the last block with zeros even for this mechanism, which has its own padding.
+        // SoftHSM pads the key with zeros to whole blocks before it applies this mechanism's own padding. The
+        // node does the same, so that both produce the same wrapped key.
         if self.node.imitates_softhsm() && mechanism.kind == MechanismType::AES_KEY_WRAP_PAD {
             let padding_len = plaintext.len().next_multiple_of(KEY_WRAP_BLOCK_LEN) - plaintext.len();
             plaintext.extend(&[0; KEY_WRAP_BLOCK_LEN][..padding_len]);
         }
 
-        // AWS CloudHSM doesn't pad with this mechanism (AWS CloudHSM User Guide, "AES key wrapping in AWS
-        // CloudHSM": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-aes-key-wrapping.html>).
+        // AWS CloudHSM doesn't pad with this mechanism, so the key must consist of whole blocks (AWS CloudHSM
+        // User Guide, "AES key wrapping in AWS CloudHSM":
+        // <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-aes-key-wrapping.html>).
         if self.profile == Profile::CloudHsm
             && mechanism.kind == MechanismType::AES_KEY_WRAP
             && !plaintext.len().is_multiple_of(KEY_WRAP_BLOCK_LEN)
@@ -99,8 +106,11 @@ impl Caller<'_> {
 
     /// Returns whether a mechanism can wrap objects of a class.
     fn can_wrap_class(&self, spec: &MechanismSpec, class: ObjectClass) -> bool {
+        if class == ObjectClass::SecretKey {
+            return true;
+        }
         if class != ObjectClass::PrivateKey {
-            return class == ObjectClass::SecretKey;
+            return false;
         }
 
         let is_block_cipher = matches!(spec.key_type, Some(KeyType::Aes | KeyType::Des3));
@@ -112,17 +122,16 @@ impl Caller<'_> {
         is_block_cipher || is_hybrid || (is_plain_rsa && self.profile == Profile::CloudHsm)
     }
 
-    /// Handles `C_UnwrapKey`: decrypts `wrapped` with the key `unwrapping`, and stores the result as a new
-    /// key.
+    /// Handles `C_UnwrapKey`: decrypts `wrapped` with the unwrapping key, and stores the result as a new key.
     pub(crate) fn unwrap_key(
         &self,
         mechanism: &Mechanism,
-        unwrapping: Handle,
+        unwrapping_handle: Handle,
         wrapped: &[u8],
         template: Attributes,
     ) -> Result<Response> {
         let unwrapper =
-            self.authorize(unwrapping, A::UNWRAP, mechanism, ck::CKF_UNWRAP, KeyRole::Unwrapping)?;
+            self.authorize(unwrapping_handle, A::UNWRAP, mechanism, ck::CKF_UNWRAP, KeyRole::Unwrapping)?;
         let mut template = apply_key_template(unwrapper.object(), A::UNWRAP_TEMPLATE, template)?;
         if self.profile_settings.is_strict() && unwrapper.object().is(A::TRUSTED) {
             rules::require_wrap_with_trusted(&mut template)?;
@@ -140,10 +149,10 @@ impl Caller<'_> {
         let subject = self.subject(class, Some(key_type));
         rules::check_supported(subject)?;
         rules::check_template(subject, Origin::Unwrap, &template)?;
-        let acl = self.check_creation(class, &template)?;
+        let acl = self.authorize_creation(class, &template)?;
 
         let spec = unwrapper.spec;
-        let key = unwrapper.into_wrapping_key(self, None)?;
+        let key = unwrapper.into_unwrapping_key(self)?;
         let values = if class == ObjectClass::SecretKey {
             let lengths = possible_lengths(spec, key_type, &template);
             let plaintext = crypto::unwrap_secret(&key, mechanism, wrapped, &lengths)?;
@@ -158,9 +167,9 @@ impl Caller<'_> {
         Ok(Response::Object(self.store(object.with_acl(acl))?))
     }
 
-    /// With the `strict` profile, checks that a private key isn't being unwrapped as a secret key, whose
-    /// value the caller might read. The wrapped bytes don't state their class (docs/reference/attacks.md,
-    /// A27).
+    /// With the `strict` profile, checks that a private key isn't being unwrapped as a secret key. The
+    /// wrapped bytes don't state their class, so a caller could otherwise change the class in order to read
+    /// the value (docs/reference/attacks.md, A27).
     fn check_not_private_key(&self, plaintext: &[u8]) -> Result<()> {
         if self.profile_settings.is_strict() && crypto::from_pkcs8(plaintext).is_ok() {
             return Err(Error::new(
@@ -172,12 +181,14 @@ impl Caller<'_> {
     }
 }
 
-/// Returns the lengths that an unwrapped secret key can have, or an empty list if any length is possible.
+/// Returns the lengths in bytes that an unwrapped secret key can have, or an empty list if any length is
+/// possible.
 ///
 /// Mechanisms that pad with zeros need the lengths to remove the padding. RSA checks the length together with
 /// the padding, because different errors for a wrong length and for wrong padding would be a padding oracle
 /// (docs/reference/attacks.md, A15).
 fn possible_lengths(spec: &MechanismSpec, key_type: KeyType, template: &Attributes) -> Vec<usize> {
+    // Raw RSA has no padding to check. `secret_key_values` cuts the key from its output.
     if spec.algorithm == Algorithm::RsaX509 {
         return Vec::new();
     }
@@ -200,8 +211,8 @@ fn possible_lengths(spec: &MechanismSpec, key_type: KeyType, template: &Attribut
 fn secret_key_values(spec: &MechanismSpec, template: &Attributes, plaintext: Blob) -> Result<Attributes> {
     let requested_len = template.ulong(A::VALUE_LEN).map(|len| usize::try_from(len).unwrap_or(usize::MAX));
 
-    // RSA without padding returns as many bytes as the modulus has, so the template must state the key's
-    // length.
+    // Raw RSA returns as many bytes as the modulus has, with the key at the end. The template must therefore
+    // state the key's length.
     let is_raw_rsa = spec.algorithm == Algorithm::RsaX509;
     let value = match requested_len {
         None if is_raw_rsa => return Err(missing_attribute(A::VALUE_LEN)),
@@ -221,6 +232,7 @@ fn secret_key_values(spec: &MechanismSpec, template: &Attributes, plaintext: Blo
 fn private_key_values(pkcs8: &[u8], key_type: KeyType, is_softhsm: bool) -> Result<Attributes> {
     let (actual_type, values) = crypto::from_pkcs8(pkcs8)?;
 
+    // In SoftHSM mode, the template for a key on a Montgomery curve has the Edwards key type.
     let expected_type = if is_softhsm { real_key_type(key_type, &values) } else { key_type };
     if actual_type != expected_type {
         let message = format!(

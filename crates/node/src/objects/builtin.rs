@@ -1,7 +1,8 @@
 //! Built-in objects, which describe the token (PKCS#11 3.2 sections 4.3, 4.13 to 4.15).
 //!
 //! The token has a profile object for each OASIS profile that it meets, a mechanism object for each
-//! mechanism, and a clock. It has no validation objects, because Strongroom isn't validated.
+//! mechanism, and a clock. It has no validation objects, because Strongroom has no certification such as FIPS
+//! 140.
 //!
 //! A search finds built-in objects only if its template names their class, so that applications for older
 //! versions of PKCS#11 don't see them. AWS CloudHSM has no built-in objects.
@@ -16,16 +17,16 @@ use strongroom_model::{
 
 use crate::rules::all_allowed;
 
-/// The OASIS profiles that a token meets with the `standard` and `strict` profiles (PKCS #11 Profiles 3.1,
-/// section 2).
-const PROFILES: [(u64, &str); 4] = [
+/// The IDs and names of the OASIS profiles that the token meets (PKCS #11 Profiles 3.1, section 2). They are
+/// unrelated to Strongroom's own [`Profile`]s.
+const OASIS_PROFILES: [(u64, &str); 4] = [
     (CKP_BASELINE_PROVIDER, "Baseline Provider"),
     (CKP_EXTENDED_PROVIDER, "Extended Provider"),
     (CKP_AUTHENTICATION_TOKEN, "Authentication Token"),
     (CKP_PUBLIC_CERTIFICATES_TOKEN, "Public Certificates Token"),
 ];
 
-/// The position of an object's class within its handle. The lower bits number the objects of that class.
+/// The bit position of an object's class within its handle. The lower bits number the objects of that class.
 const CLASS_SHIFT: u32 = 40;
 
 /// Returns all built-in objects, sorted by handle. `now` is in seconds since 1970.
@@ -43,7 +44,7 @@ pub(crate) fn objects(profile_settings: ProfileSettings, now: u64) -> Vec<(Handl
         let attributes = Attributes::new().with(A::MECHANISM_TYPE, mechanism);
         objects.push(built_in_object(ObjectClass::Mechanism, mechanism, allowed.spec.name, attributes));
     }
-    for (id, name) in PROFILES {
+    for (id, name) in OASIS_PROFILES {
         let attributes = Attributes::new().with(A::PROFILE_ID, id);
         objects.push(built_in_object(ObjectClass::Profile, id, name, attributes));
     }

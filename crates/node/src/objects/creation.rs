@@ -30,9 +30,12 @@ struct NewSessionObject {
 }
 
 impl Caller<'_> {
-    /// Runs the checks that don't need the key material: whether the caller can create such an object,
-    /// whether the request's ACL is valid, and whether the limits allow the object. Returns the ACL.
-    pub(crate) fn check_creation(&self, class: ObjectClass, template: &Attributes) -> Result<KeyAcl> {
+    /// Checks whether the caller can create an object, as far as that is possible without the key material:
+    /// the login, the request's ACL, the number of nodes, and the limits.
+    ///
+    /// Returns the ACL for the new object. It's empty unless the request generates, unwraps or imports a key,
+    /// so the handlers of other requests ignore it.
+    pub(crate) fn authorize_creation(&self, class: ObjectClass, template: &Attributes) -> Result<KeyAcl> {
         let on_token = template.bool(A::TOKEN) == Some(true);
         if on_token {
             self.require_cluster_state()?;
@@ -56,7 +59,8 @@ impl Caller<'_> {
     pub(crate) fn check_capacity(&self, class: ObjectClass, template: &Attributes) -> Result<()> {
         let on_token = template.bool(A::TOKEN) == Some(true);
 
-        // A new session key is added to the node's count for the duration of the check.
+        // A new token object is passed to the check. A new session key is instead added to the node's count
+        // of session keys, until the guard is dropped at the end of the check.
         let _key_guard = if on_token { None } else { self.node.session_keys.add_if_key(class) };
         let new_token_objects: &[ObjectClass] = if on_token { &[class] } else { &[] };
 
@@ -102,6 +106,7 @@ impl Caller<'_> {
         }
         self.check_new_objects(&token_objects, &session_objects)?;
 
+        // If a step fails, the session objects that were already inserted are removed again.
         let mut inserted = Vec::with_capacity(session_objects.len());
         if let Err(error) = self.insert_and_commit(session_objects, &token_objects, &mut inserted) {
             for handle in inserted {
@@ -125,7 +130,7 @@ impl Caller<'_> {
         token_objects: &TokenObjects,
         session_objects: &[NewSessionObject],
     ) -> Result<()> {
-        // The node's count already includes the new session keys, so no objects are added for the check.
+        // `reserve_session_object` has already counted the new session keys, so the check adds no objects.
         let classes: Vec<_> = session_objects.iter().map(|new| new.object.class()).collect();
         let limits = self.object_limits(&classes, None);
         ClusterLimit::check_objects(&limits, &self.node.replica.read(), &[])?;
@@ -155,8 +160,9 @@ impl Caller<'_> {
         self.commit_new_objects(token_objects, None, &[])
     }
 
-    /// Turns a session object into a token object with a new handle, and deletes the session object. As on
-    /// CloudHSM, a token object can't be turned into a session object.
+    /// Turns a session object into a token object with a new handle, and deletes the session object. An
+    /// object that is already a token object stays unchanged. As on CloudHSM, the reverse conversion isn't
+    /// possible.
     pub(crate) fn persist(&self, handle: Handle) -> Result<Response> {
         let located = self.locate(handle)?;
         self.check_ownership(&located.object)?;
@@ -164,12 +170,13 @@ impl Caller<'_> {
             return Ok(Response::Object(located.object.info(handle)));
         }
 
-        // The object is looked up again under the lock, so that only one of several concurrent requests
-        // succeeds.
+        // The object is looked up again under the lock, because a concurrent request may have changed,
+        // destroyed or persisted it since the first lookup.
         let _persist_guard = self.process_group.persist_lock.lock();
         let object = self.locate(handle)?.object;
         let class = object.class();
-        let attributes = rules::persist(self.subject(class, object.key_type()), &object.attributes)?;
+        let attributes =
+            rules::persisted_attributes(self.subject(class, object.key_type()), &object.attributes)?;
         if class.is_key() {
             self.check_new_key_available()?;
         }
@@ -186,8 +193,10 @@ impl Caller<'_> {
 
     /// Commits new token objects.
     ///
-    /// If one of the objects replaces a session key, `persisted_key` is that key's class. The commit gets the
-    /// `extra_constraints`, which the caller must already have checked.
+    /// If one of the objects replaces a session key, `persisted_key` is that key's class.
+    ///
+    /// `extra_constraints` are added to the change. The caller must have checked that they hold now, because
+    /// a violated constraint only causes retries and then a generic error.
     pub(crate) fn commit_new_objects(
         &self,
         objects: &TokenObjects,
@@ -196,8 +205,8 @@ impl Caller<'_> {
     ) -> Result<()> {
         self.commit(|replica| {
             self.check_login(replica)?;
-            let bytes = objects.values().map(|object| object.size()).sum();
-            self.check_unowned_limit(replica, objects.len(), bytes)?;
+            let total_size = objects.values().map(|object| object.size()).sum();
+            self.check_unowned_limit(replica, objects.len(), total_size)?;
 
             let classes: Vec<_> = objects.values().map(|object| object.class()).collect();
             let limits = self.object_limits(&classes, persisted_key);
@@ -210,8 +219,8 @@ impl Caller<'_> {
                 change = change.and(RecordKey::Object(*handle), Expect::Absent, Some(record));
             }
 
-            // The users, the limits and the unique IDs must still be valid when the cluster orders the
-            // change.
+            // Other changes may be committed before this one. The checks and constraints make the commit fail
+            // if such a change deletes one of the users, exhausts a limit, or takes one of the IDs.
             let users: BTreeSet<_> = objects.values().flat_map(|object| object.users()).collect();
             change
                 .checks
@@ -225,13 +234,24 @@ impl Caller<'_> {
         })
     }
 
-    /// Checks that an unauthenticated client may add `count` token objects and `bytes` bytes. Such objects
-    /// have no owner, and the limit on them reserves the rest of the disk for users.
-    pub(crate) fn check_unowned_limit(&self, replica: &Replica, count: usize, bytes: usize) -> Result<()> {
+    /// Checks that an unauthenticated client may add token objects, or enlarge one. `added_size` is in bytes.
+    ///
+    /// The objects of such a client have no owner. Limiting them reserves the rest of the disk for users.
+    pub(crate) fn check_unowned_limit(
+        &self,
+        replica: &Replica,
+        added_count: usize,
+        added_size: usize,
+    ) -> Result<()> {
+        if self.principal.is_some() {
+            return Ok(());
+        }
+
+        // A request that adds nothing passes even if the limit is already exceeded.
         let usage = replica.unowned();
-        let is_within_limit = (count == 0 || usage.count + count <= limits::MAX_UNOWNED)
-            && (bytes == 0 || usage.bytes + bytes <= limits::MAX_UNOWNED_BYTES);
-        if self.principal.is_some() || is_within_limit {
+        let count_fits = added_count == 0 || usage.count + added_count <= limits::MAX_UNOWNED;
+        let size_fits = added_size == 0 || usage.size + added_size <= limits::MAX_UNOWNED_BYTES;
+        if count_fits && size_fits {
             return Ok(());
         }
 
@@ -253,8 +273,8 @@ impl Caller<'_> {
     }
 }
 
-/// Checks that an object's owner exists, as well as the users with whom the object is shared. Only an object
-/// from another cluster can have an unknown owner.
+/// Checks that an object's owner exists, as well as the users with whom the object is shared. The owner is
+/// normally the caller, so it can be missing only for an object that was transferred from another cluster.
 fn check_users_exist(replica: &Replica, object: &StoredObject) -> Result<()> {
     let Some(owner) = &object.owner else { return Ok(()) };
     if replica.user(Role::CryptoUser, owner).is_none() {

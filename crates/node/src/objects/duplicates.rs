@@ -3,6 +3,14 @@
 //! PKCS#11 has only one user, so clients assume that a label names one object of a class, and that an ID
 //! links a private key to its public key and its certificate. In Strongroom, two crypto users can choose the
 //! same label or the same ID.
+//!
+//! A user can always find the objects that the user owns or that are shared with the user. Another user's
+//! object is hidden as a *duplicate* in two cases:
+//!
+//! - The user owns an object of the same class with the same label or ID, and that object matches the search.
+//! - The object has the ID of a private key that the user can use, but belongs to another private key.
+//!
+//! The public key and the certificate of a private key that is shared with the user aren't hidden.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -16,8 +24,8 @@ pub(crate) struct DuplicateFilter<'a> {
     replica: &'a Replica,
     user: &'a UserName,
     template: &'a Attributes,
-    /// A cache of the groups by attribute and value, so that many objects with one label don't take quadratic
-    /// time.
+    /// The groups that were already read, by attribute and value. Without this cache, a search among many
+    /// objects with the same label would take quadratic time.
     groups: HashMap<(A, &'a [u8]), Group<'a>>,
 }
 
@@ -32,8 +40,8 @@ struct Group<'a> {
     usable_key_owners: BTreeSet<&'a UserName>,
     /// The owners of the private keys that the user can use and that have no ID.
     usable_key_owners_without_id: BTreeSet<&'a UserName>,
-    /// Whether the search may be looking for the public key or certificate of a private key that the user can
-    /// use.
+    /// Whether the group has a private key that the user can use, and the search may be looking for that
+    /// key's public key or certificate.
     may_target_usable_key: bool,
 }
 
@@ -50,11 +58,13 @@ impl<'a> DuplicateFilter<'a> {
         }
 
         if let Some(same_id) = self.group(object, A::ID) {
-            // The object belongs to a private key that is shared with the user.
+            // The object's owner has shared a private key with this ID, so the object is that key's public
+            // key or certificate. The user needs it.
             if same_id.usable_key_owners.contains(owner) {
                 return false;
             }
 
+            // The object belongs to its owner's private key, but a client would pair it with the user's key.
             let belongs_to_other_key = same_id.may_target_usable_key && same_id.key_owners.contains(owner);
             if belongs_to_other_key || same_id.own_classes.contains(&object.class()) {
                 return true;
@@ -63,7 +73,8 @@ impl<'a> DuplicateFilter<'a> {
 
         let Some(same_label) = self.group(object, A::LABEL) else { return false };
 
-        // Without IDs, only the owner and the label show that an object belongs to a shared key.
+        // An object without an ID stays visible if its owner has shared a private key that has the same label
+        // and no ID either. Only the label then links the two.
         if non_empty_value(object, A::ID).is_none() && same_label.usable_key_owners_without_id.contains(owner)
         {
             return false;
@@ -71,8 +82,8 @@ impl<'a> DuplicateFilter<'a> {
         same_label.own_classes.contains(&object.class())
     }
 
-    /// Returns the group of objects that have the same value of `attribute` as `object`. Returns `None` if
-    /// that value is missing or empty.
+    /// Returns the group of objects that have the same value of `attribute` as `object`, and caches it.
+    /// Returns `None` if that value is missing or empty.
     fn group(&mut self, object: &'a StoredObject, attribute: A) -> Option<&Group<'a>> {
         let value = non_empty_value(object, attribute)?;
         if !self.groups.contains_key(&(attribute, value)) {

@@ -1,24 +1,32 @@
-//! The sealed form in which an object's key material is kept, both in memory and on disk.
+//! The sealed (encrypted and authenticated) form in which an object's key material is kept, both in memory
+//! and on disk.
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_formats::{NEWEST, read, v2, write};
 use strongroom_model::{Attributes, Error, Result, ReturnCode};
 
+/// The only format whose key material has no format byte of its own. Its first byte is 1 nevertheless,
+/// because the output of `SealingKey::seal` starts with that byte.
+const LEGACY_FORMAT: u8 = 1;
+
 /// An object's secret attributes, sealed under the cluster's masking key and bound to the object's unique ID.
 ///
-/// The first byte is the storage format of the sealed attributes. When other attributes of an object change,
-/// the key material stays as it is, even in an older format. It's resealed only for a new masking key.
+/// The layout is one byte for the storage format, followed by the sealed attributes. An object without secret
+/// attributes has no bytes at all.
+///
+/// When other attributes of an object change, the key material stays as it is, even in an older format. It's
+/// resealed only for a new masking key.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KeyMaterial(Vec<u8>);
 
 impl KeyMaterial {
     /// Seals the secret attributes of the object with the unique ID `id`, in the newest format.
-    pub(crate) fn seal(masking: &SealingKey, id: &[u8], secrets: Attributes) -> Self {
+    pub(crate) fn seal(masking_key: &SealingKey, id: &[u8], secrets: Attributes) -> Self {
         if secrets.is_empty() {
             return Self::default();
         }
 
-        let sealed = masking.seal(&associated_data(NEWEST, id), &write(&v2::KeyMaterial(secrets)));
+        let sealed = masking_key.seal(&associated_data(NEWEST, id), &write(&v2::KeyMaterial(secrets)));
         Self([&[NEWEST], &*sealed].concat())
     }
 
@@ -27,12 +35,12 @@ impl KeyMaterial {
     /// # Errors
     ///
     /// `CKR_DEVICE_ERROR` if the key material was modified, or belongs to another object or another cluster.
-    pub(crate) fn open(&self, masking: &SealingKey, id: &[u8]) -> Result<Attributes> {
+    pub(crate) fn open(&self, masking_key: &SealingKey, id: &[u8]) -> Result<Attributes> {
         let (format, plaintext) = match &*self.0 {
             [] => return Ok(Attributes::new()),
-            // Format 1 has no format byte. Its leading 1 is part of the output of `SealingKey::seal`.
-            [1, ..] => (1, masking.open(id, &self.0)?),
-            [format, sealed @ ..] => (*format, masking.open(&associated_data(*format, id), sealed)?),
+            // The first byte is part of the sealed data, and the associated data is only the ID.
+            [LEGACY_FORMAT, ..] => (LEGACY_FORMAT, masking_key.open(id, &self.0)?),
+            [format, sealed @ ..] => (*format, masking_key.open(&associated_data(*format, id), sealed)?),
         };
 
         read(format, &plaintext)
@@ -67,7 +75,7 @@ mod tests {
 
     use super::*;
 
-    fn masking() -> SealingKey {
+    fn masking_key() -> SealingKey {
         SealingKey::from_bytes(Blob::from([7; 32])).unwrap()
     }
 
@@ -77,23 +85,23 @@ mod tests {
 
     #[test]
     fn key_material_opens_only_under_its_id_and_format() {
-        let material = KeyMaterial::seal(&masking(), b"id", secrets());
-        assert_eq!(material.open(&masking(), b"id").unwrap(), secrets());
-        assert!(material.open(&masking(), b"other").is_err());
+        let material = KeyMaterial::seal(&masking_key(), b"id", secrets());
+        assert_eq!(material.open(&masking_key(), b"id").unwrap(), secrets());
+        assert!(material.open(&masking_key(), b"other").is_err());
         assert!(material.open(&SealingKey::generate(), b"id").is_err());
         for at in 0..material.len() {
             let mut changed = material.clone();
             changed.0[at] ^= 3;
-            assert!(changed.open(&masking(), b"id").is_err(), "byte {at}");
+            assert!(changed.open(&masking_key(), b"id").is_err(), "byte {at}");
         }
-        assert!(KeyMaterial::default().open(&masking(), b"id").unwrap().is_empty());
+        assert!(KeyMaterial::default().open(&masking_key(), b"id").unwrap().is_empty());
     }
 
     /// Sealed by Strongroom 0.1.
     #[test]
     fn key_material_of_format_1_opens() {
         let plain = [&[1, 0x11, 2, 16], [9; 16].as_slice()].concat();
-        let material = KeyMaterial(masking().seal(b"id", &plain));
-        assert_eq!(material.open(&masking(), b"id").unwrap(), secrets());
+        let material = KeyMaterial(masking_key().seal(b"id", &plain));
+        assert_eq!(material.open(&masking_key(), b"id").unwrap(), secrets());
     }
 }

@@ -21,8 +21,8 @@ impl Caller<'_> {
     pub(crate) fn create_object(&self, mut template: Attributes) -> Result<Response> {
         let class = class_of(&template)?;
 
-        // On CloudHSM a certificate is a token object by default. This default is applied before the others,
-        // because the checks of the limits and of the node's state depend on `CKA_TOKEN`.
+        // On CloudHSM a certificate is a token object by default. This default is applied here, before the
+        // other defaults, because `authorize_creation` depends on `CKA_TOKEN`.
         if class == ObjectClass::Certificate
             && self.profile_settings.has(Quirk::VendorTemplates)
             && !template.contains(A::TOKEN)
@@ -34,13 +34,13 @@ impl Caller<'_> {
         let key_type = if has_key_type { Some(key_type_of(&template)?) } else { None };
         let subject = self.subject(class, key_type);
         rules::check_supported(subject)?;
-        let acl = self.check_creation(class, &template)?;
+        let acl = self.authorize_creation(class, &template)?;
 
-        // An invalid template is reported before invalid key values.
+        // The template is checked before the key values are parsed, so that its errors take precedence.
         rules::check_template(subject, Origin::Create, &template)?;
         let (computed, key) = import_values(subject, &template)?;
 
-        let mut attributes = rules::build(subject, Origin::Create, &template, &computed)?;
+        let mut attributes = rules::build_attributes(subject, Origin::Create, &template, &computed)?;
         if class.is_key() {
             mark_not_local(&mut attributes, class);
         }
@@ -60,17 +60,22 @@ impl Caller<'_> {
         }
 
         let class = original.class();
-        let mut attributes =
-            rules::copy(self.subject(class, original.key_type()), &original.attributes, template)?;
-        self.check_creation(class, &attributes)?;
+        let mut attributes = rules::copied_attributes(
+            self.subject(class, original.key_type()),
+            &original.attributes,
+            template,
+        )?;
+        self.authorize_creation(class, &attributes)?;
 
+        // A copy that becomes sensitive only now hasn't always been sensitive.
         let becomes_sensitive = attributes.bool(A::SENSITIVE) == Some(true)
             && original.attributes.bool(A::SENSITIVE) == Some(false);
         if becomes_sensitive {
             attributes.set(A::ALWAYS_SENSITIVE, false);
         }
 
-        // Sealed key material is bound to its object's unique ID, so the copy must seal the secrets anew.
+        // Sealed key material is bound to its object's unique ID, so it can't be copied. The secrets are
+        // unsealed here, and `new_object` seals them again for the copy.
         let unsealed = original.unseal(&self.node.masking)?;
         for (attribute, value) in unsealed.iter() {
             if rules::is_secret(attribute, class) {
@@ -85,10 +90,10 @@ impl Caller<'_> {
     /// Handles `C_DestroyObject`.
     pub(crate) fn destroy_object(&self, handle: Handle) -> Result<Response> {
         let located = self.locate(handle)?;
-        if located.version.is_none() {
-            self.destroy_session_object(handle, &located.object)?;
-        } else {
+        if located.is_token_object() {
             self.destroy_token_object(handle)?;
+        } else {
+            self.destroy_session_object(handle, &located.object)?;
         }
         Ok(Response::Done)
     }
@@ -98,7 +103,8 @@ impl Caller<'_> {
 
         // Without the lock, a concurrent `persist` could restore the destroyed object as a token object.
         let _persist_guard = self.process_group.persist_lock.lock();
-        if !self.process_group.remove(handle) {
+        let existed = self.process_group.remove(handle);
+        if !existed {
             return Err(ReturnCode::OBJECT_HANDLE_INVALID.into());
         }
         Ok(())
@@ -128,10 +134,10 @@ impl Caller<'_> {
     /// Handles `C_SetAttributeValue`.
     pub(crate) fn set_attributes(&self, handle: Handle, template: &Attributes) -> Result<Response> {
         let located = self.locate(handle)?;
-        let info = if located.version.is_none() {
-            self.update_session_object(handle, &located.object, template)?
-        } else {
+        let info = if located.is_token_object() {
             self.update_token_object(handle, template)?
+        } else {
+            self.update_session_object(handle, &located.object, template)?
         };
         Ok(Response::Object(info))
     }
@@ -150,7 +156,8 @@ impl Caller<'_> {
 
         // Without the lock, a concurrent `persist` could create a token object with the old attributes.
         let _persist_guard = self.process_group.persist_lock.lock();
-        if !self.process_group.replace(handle, old, new, self.principal.is_some())? {
+        let was_replaced = self.process_group.replace(handle, old, new, self.principal.is_some())?;
+        if !was_replaced {
             return Err(Error::new(
                 ReturnCode::FUNCTION_FAILED,
                 "another request changed the object at the same time: try again",
@@ -164,7 +171,8 @@ impl Caller<'_> {
             let old = self.locate_in(replica, handle)?;
             let new = self.updated_object(&old.object, template)?;
             self.check_available(handle, &old)?;
-            self.check_unowned_limit(replica, 0, new.size().saturating_sub(old.object.size()))?;
+            let added_size = new.size().saturating_sub(old.object.size());
+            self.check_unowned_limit(replica, 0, added_size)?;
 
             // An officer who marks a key as trusted doesn't need the key's quorum.
             let required = if self.may(Permission::MarkTrusted) { 0 } else { old.object.acl.manage_quorum };
@@ -185,14 +193,14 @@ impl Caller<'_> {
 
     /// Checks that the caller may apply a template to an object, and returns the changed object.
     fn updated_object(&self, object: &StoredObject, template: &Attributes) -> Result<Arc<StoredObject>> {
-        // An officer marks other users' keys as trusted. `rules::change` keeps the officer from changing
-        // anything else.
+        // An officer may mark other users' keys as trusted, so the ownership check is skipped. The attribute
+        // rules keep the officer from changing anything else.
         if !self.may(Permission::MarkTrusted) {
             self.check_ownership(object)?;
         }
 
         let subject = self.subject(object.class(), object.key_type());
-        let attributes = rules::change(subject, &object.attributes, template)?;
+        let attributes = rules::changed_attributes(subject, &object.attributes, template)?;
         let mut updated = object.try_with_attributes(attributes)?;
         updated.provenance = updated.provenance.map(|provenance| provenance.with_template(template));
         Ok(Arc::new(updated))
@@ -209,7 +217,7 @@ impl Caller<'_> {
         let object = self.locate(handle)?.object;
 
         // Only a key's owner can read its value, and only if the key isn't quorum-protected.
-        let may_read_secrets = self.manages(&object) && !object.is_quorum_protected();
+        let may_read_secrets = self.has_owner_rights(&object) && !object.is_quorum_protected();
         let subject = self.subject(object.class(), object.key_type());
         let results = types.iter().map(|attribute| {
             object.read_attribute(&self.node.masking, subject, *attribute, may_read_secrets)
@@ -230,10 +238,10 @@ impl Caller<'_> {
 }
 
 /// Checks the values in a template for `C_CreateObject`. Returns the attributes that follow from those
-/// values, and the key if the values were parsed as a key.
+/// values. Also returns the parsed key, unless the object isn't a key or its values are stored unparsed.
 fn import_values(subject: Subject, template: &Attributes) -> Result<(Attributes, Option<Key>)> {
     let Subject { class, profile_settings, is_softhsm, .. } = subject;
-    let Some(key_type) = subject.key else {
+    let Some(key_type) = subject.key_type else {
         let computed = if class == ObjectClass::Certificate {
             certificate_check_value(subject, template)
         } else {
@@ -249,7 +257,8 @@ fn import_values(subject: Subject, template: &Attributes) -> Result<(Attributes,
         return Ok((Attributes::new().with(A::LOCAL, false), None));
     }
 
-    // SoftHSM stores a key's values without parsing them.
+    // SoftHSM stores a key's values without parsing them. A key type that doesn't fit the class is still left
+    // to `import_key`, which rejects it.
     let type_matches_class = key_type.is_secret() == (class == ObjectClass::SecretKey);
     if is_softhsm && type_matches_class {
         return Ok((softhsm::computed_attributes(class, key_type, template), None));
@@ -269,7 +278,7 @@ fn size_error_as_invalid_value(error: Error) -> Error {
 }
 
 /// Returns a certificate's `CKA_CHECK_VALUE`, which is the first three bytes of its SHA-1 hash (PKCS#11 3.2
-/// section 4.6.2).
+/// section 4.6.2). A certificate with an empty value has a check value only in SoftHSM mode.
 fn certificate_check_value(subject: Subject, template: &Attributes) -> Attributes {
     match template.bytes(A::VALUE) {
         Some(value) if !value.is_empty() || subject.is_softhsm => {

@@ -1,9 +1,10 @@
 //! Objects: their representation, creation, management and search.
 //!
-//! `stored_object` defines an object, and `key_material` its sealed part. `management` handles the PKCS#11
-//! functions for objects, and `creation` stores new objects. `search` finds objects, with the help of
-//! `duplicates` and `name_collisions` for objects of different users that have the same label or ID.
-//! `builtin` has the objects that describe the token.
+//! - `stored_object` defines an object, and `key_material` its encrypted secrets.
+//! - `management` handles the PKCS#11 functions for objects, and `creation` stores new objects.
+//! - `search` finds objects. `duplicates` and `name_collisions` handle different users' objects that have the
+//!   same label or ID.
+//! - `builtin` defines the objects that describe the token.
 
 pub(crate) mod builtin;
 mod creation;

@@ -1,4 +1,5 @@
-//! Finds labels and IDs that refer to different objects of different users.
+//! Finds labels and IDs that refer to different objects of different users. In this module, a *name* is a
+//! label or an ID.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,14 +27,15 @@ impl Replica {
     ///
     /// The result is empty with the `cloudhsm` profile, because CloudHSM has different rules for searches.
     pub fn name_collisions(&self) -> Vec<NameCollision> {
-        let crypto_users = self.users().filter(|(role, ..)| *role == Role::CryptoUser).count();
-        if crypto_users < 2 || self.profile() == Profile::CloudHsm {
+        let crypto_user_count = self.users().filter(|(role, ..)| *role == Role::CryptoUser).count();
+        if crypto_user_count < 2 || self.profile() == Profile::CloudHsm {
             return Vec::new();
         }
 
         let mut collisions = Vec::new();
         for (attribute, name, objects) in self.repeated_names() {
-            if objects.iter().all(|object| object.owner == objects[0].owner) {
+            let has_one_owner = objects.iter().all(|object| object.owner == objects[0].owner);
+            if has_one_owner {
                 continue;
             }
 
@@ -45,13 +47,14 @@ impl Replica {
         collisions.sort_by_cached_key(|collision| {
             (collision.attribute, collision.name.clone(), collision.class.to_ck())
         });
+        // Several users may see the same collision.
         collisions.dedup();
         collisions
     }
 }
 
-/// Returns the collisions that some user can see among objects with the same name. Every user sees the public
-/// objects, but a user sees private objects of different owners only if the objects are shared.
+/// Returns the collisions among objects with the same name, as far as some user can see them. Every user sees
+/// the public objects. Private objects of different owners collide only for a user with whom some are shared.
 fn visible_collisions(objects: Vec<&StoredObject>) -> Vec<(ObjectClass, Vec<UserName>)> {
     let (private, public): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| object.is(A::PRIVATE));
     let mut collisions = colliding_classes(public.into_iter());
@@ -64,11 +67,12 @@ fn visible_collisions(objects: Vec<&StoredObject>) -> Vec<(ObjectClass, Vec<User
     collisions
 }
 
-/// Returns each class in which different users own `objects` with different content, together with those
-/// users.
+/// Returns the classes in which `objects` collide, each with the owners of its objects. Objects collide if
+/// they have different owners and aren't merely copies of each other.
 pub(crate) fn colliding_classes<'a>(
     objects: impl Iterator<Item = &'a StoredObject>,
 ) -> Vec<(ObjectClass, Vec<UserName>)> {
+    // Maps each class, and then each owner, to the fingerprints of the owner's objects.
     let mut by_class = BTreeMap::<u64, BTreeMap<&UserName, BTreeSet<&[u8]>>>::new();
     for object in objects {
         let Some(owner) = &object.owner else { continue };
@@ -87,8 +91,8 @@ pub(crate) fn colliding_classes<'a>(
     colliding
 }
 
-/// Returns bytes that are equal for copies of one object. A secret key's value is sealed, so its unique ID is
-/// used instead, and all secret keys count as different.
+/// Returns bytes that are equal for copies of one object. A secret key's value is encrypted and can't be
+/// compared, so its unique ID is used instead. All secret keys therefore count as different.
 fn fingerprint(object: &StoredObject) -> &[u8] {
     let attribute = if object.class().is_key() { A::PUBLIC_KEY_INFO } else { A::VALUE };
     object.attributes.bytes(attribute).or(object.attributes.bytes(A::UNIQUE_ID)).unwrap_or_default()

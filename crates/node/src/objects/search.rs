@@ -1,4 +1,8 @@
 //! Searches for objects (`C_FindObjects`), and returns the results in pages.
+//!
+//! Several users' objects can have the same label or ID, so a search hides two kinds of objects. *Duplicates*
+//! are other users' objects that a crypto user would mistake for their own (see [`DuplicateFilter`]). Objects
+//! are *ambiguous* if an unauthenticated client searches for a label or an ID that several users have used.
 
 use strongroom_model::{
     AttributeType as A, Attributes, Handle, ObjectClass, ObjectInfo, Profile, Result, limits,
@@ -32,6 +36,8 @@ impl Caller<'_> {
             return Ok(Response::Found(self.find_built_in(template, after, limit)));
         }
 
+        // The token objects are skipped if earlier pages have returned them all, or if the template excludes
+        // them.
         let is_past_token_objects = after.is_some_and(|after| after.0 >= Handle::MAX_TOKEN);
         let skips_token_objects = is_past_token_objects || template.bool(A::TOKEN) == Some(false);
         let mut objects = if skips_token_objects {
@@ -40,10 +46,10 @@ impl Caller<'_> {
             self.find_token_objects(template, after, limit + 1)?
         };
 
-        // One object more than the page holds shows that another page follows.
+        // The search collects up to `limit + 1` objects. The extra object shows that another page follows.
         if objects.len() <= limit {
             self.process_group.search(template, after, |handle, object| {
-                if self.is_found(object, template) {
+                if self.is_match(object, template) {
                     objects.push(object.info(handle));
                 }
                 objects.len() <= limit
@@ -107,8 +113,8 @@ impl Caller<'_> {
     /// Returns the classes that an unauthenticated search for a label or an ID must hide, because the node
     /// can't know which user's object the client wants.
     ///
-    /// A search without a label or an ID hides nothing, because clients don't repeat such a listing after a
-    /// login.
+    /// A search without a label or an ID hides nothing. Clients don't repeat such a listing after a login, so
+    /// they would never see the hidden objects.
     fn ambiguous_classes(&self, replica: &Replica, template: &Attributes) -> Vec<ObjectClass> {
         let has_name = [A::LABEL, A::ID]
             .into_iter()
@@ -129,15 +135,17 @@ impl Caller<'_> {
         template: &Attributes,
         after: Option<Handle>,
     ) -> impl Iterator<Item = (Handle, &'r StoredObject)> {
-        replica.candidate_objects(template, after).filter(move |(_, object)| self.is_found(object, template))
+        replica.candidate_objects(template, after).filter(move |(_, object)| self.is_match(object, template))
     }
 
-    /// Returns whether an object matches a template, and the caller can find the object.
-    fn is_found(&self, object: &StoredObject, template: &Attributes) -> bool {
-        // Key material normally never matches, but SoftHSM compares it like any other attribute.
+    /// Returns whether a search returns an object: it must match the template, and the caller must be allowed
+    /// to find it.
+    fn is_match(&self, object: &StoredObject, template: &Attributes) -> bool {
+        // Key material normally never matches. SoftHSM compares it like any other attribute, so in SoftHSM
+        // mode it's unsealed for a caller who has the owner's rights.
         let compares_secrets = self.node.imitates_softhsm()
             && template.iter().any(|(attribute, _)| attribute.is_key_material())
-            && self.manages(object);
+            && self.has_owner_rights(object);
 
         let matches = if compares_secrets {
             let unsealed = object.unseal(&self.node.masking);

@@ -1,4 +1,6 @@
 //! An object as a node holds it: plain attributes, sealed key material, and a cache of the parsed key.
+//!
+//! *Sealed* means encrypted and authenticated under the cluster's masking key.
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,8 +17,9 @@ use super::key_material::KeyMaterial;
 use crate::rules::{self, Origin, Provenance, Strength, Subject, missing_attribute};
 use crate::state::{MaskingKeys, parse_user_name};
 
-/// The attribute that stores the size of a secret key whose `CKA_VALUE_LEN` is 0 or missing, which is
-/// possible in SoftHSM mode. Clients can't read this attribute of a secret key.
+/// The attribute that records the size in bits of a secret key whose `CKA_VALUE_LEN` is 0 or missing, which
+/// is possible in SoftHSM mode. `CKA_VALUE_BITS` is free for this purpose, because clients can't read it from
+/// a secret key.
 const SECRET_BITS: A = A::VALUE_BITS;
 
 /// The DER tag of an OCTET STRING.
@@ -35,7 +38,7 @@ pub struct StoredObject {
     key_material: KeyMaterial,
     /// The key, which is parsed at its first use and then cached, because parsing costs as much as signing.
     parsed_key: OnceLock<Arc<Key>>,
-    /// How the key was created. Only the daemon that created the key has this information.
+    /// How the key was created. This isn't stored, so only the daemon that created the key knows it.
     pub(crate) provenance: Option<Provenance>,
 }
 
@@ -56,6 +59,8 @@ impl StoredObject {
         let id = hex(&random::bytes::<16>());
         attributes.set(A::UNIQUE_ID, id.as_bytes());
 
+        // The value is about to be sealed. If `CKA_VALUE_LEN` doesn't state its length, the length is
+        // recorded separately for `key_size`.
         if class == ObjectClass::SecretKey
             && attributes.ulong(A::VALUE_LEN).unwrap_or(0) == 0
             && leniency::is_enabled()
@@ -118,7 +123,7 @@ impl StoredObject {
         }
     }
 
-    /// Returns a copy of the object with other plain attributes, and the same key material.
+    /// Returns a copy of the object with different plain attributes, and the same key material.
     pub(crate) fn with_attributes(&self, attributes: Attributes) -> Self {
         Self {
             owner: self.owner.clone(),
@@ -147,8 +152,8 @@ impl StoredObject {
         Ok(changed)
     }
 
-    /// Returns a copy of the object whose key material is resealed under `to`. Returns `None` if the object
-    /// has no key material that is sealed under `from`.
+    /// Returns a copy of the object whose key material is resealed from the masking key `from` to the masking
+    /// key `to`. Returns `None` if the object has no key material, or if `from` can't unseal it.
     pub(crate) fn remasked(&self, from: &SealingKey, to: &SealingKey) -> Option<Self> {
         let secrets =
             self.key_material.open(from, self.unique_id()).ok().filter(|secrets| !secrets.is_empty())?;
@@ -156,7 +161,7 @@ impl StoredObject {
         Some(Self { key_material, ..self.with_attributes(self.attributes.clone()) })
     }
 
-    /// Records how the object was created, which forecasts need to know.
+    /// Records how the object was created. A dry run needs this to apply CloudHSM's defaults to the object.
     pub(crate) fn with_provenance(self, origin: Origin, template: &Attributes) -> Self {
         Self { provenance: Some(Provenance::new(origin, template)), ..self }
     }
@@ -179,8 +184,8 @@ impl StoredObject {
 
     /// Returns whether a crypto user owns the object, or the object is shared with the user.
     ///
-    /// The time barely depends on the number of users, so it doesn't reveal that a hidden object exists
-    /// (docs/reference/attacks.md, A28).
+    /// The running time barely depends on the number of users. A failed lookup therefore doesn't reveal that
+    /// a hidden object exists (docs/reference/attacks.md, A28).
     pub(crate) fn has_user(&self, user: &UserName) -> bool {
         self.owner.as_ref() == Some(user) || self.acl.share_with.binary_search(user).is_ok()
     }
@@ -206,6 +211,8 @@ impl StoredObject {
 
         let key_type = self.key_type().ok_or(ReturnCode::KEY_HANDLE_INVALID)?;
         let mut attributes = self.unseal(masking)?;
+
+        // In SoftHSM mode `CKA_VALUE_LEN` may be 0, and the parser would reject it as a wrong length.
         attributes.remove(A::VALUE_LEN);
 
         // Parsing can fail only in SoftHSM mode, which stores the values of a key without checking them.
@@ -231,10 +238,11 @@ impl StoredObject {
         }
 
         let class = self.class();
+        // This pseudo-attribute returns the public key even if the profile hides `CKA_PUBLIC_KEY_INFO`.
         if attribute == A::PUBLIC_HALF && matches!(class, ObjectClass::PrivateKey | ObjectClass::PublicKey) {
             return Ok(value_or_invalid(self.attributes.get(A::PUBLIC_KEY_INFO).cloned()));
         }
-        if !rules::is_readable(subject.profile_settings, attribute, class, subject.key) {
+        if !rules::is_readable(subject.profile_settings, attribute, class, subject.key_type) {
             return Ok(AttributeResult::Invalid);
         }
         if !rules::is_secret(attribute, class) {
@@ -254,14 +262,14 @@ impl StoredObject {
         }
 
         match attribute {
-            // Public keys don't store these attributes, but have them on CloudHSM.
+            // Public keys don't store these attributes, but CloudHSM reports them as false.
             A::ALWAYS_SENSITIVE | A::NEVER_EXTRACTABLE => Some(Value::Bool(false)),
             _ => rules::implied_value(attribute, &self.attributes),
         }
     }
 
-    /// Returns an attribute that SoftHSM mode doesn't report as it's stored. Returns `None` for all other
-    /// attributes.
+    /// Returns the result for an attribute that SoftHSM mode treats specially. Returns `None` for all other
+    /// attributes, which are then read as usual.
     fn read_softhsm_attribute(
         &self,
         masking: &MaskingKeys,
@@ -269,12 +277,16 @@ impl StoredObject {
         may_read_secrets: bool,
     ) -> Option<AttributeResult> {
         let value = match attribute {
+            // SoftHSM doesn't have this attribute, so it's reported as invalid.
             A::UNIQUE_ID => None,
+            // In SoftHSM mode, `CKA_PUBLIC_KEY_INFO` has the template's value, so the real one is computed.
             A::PUBLIC_HALF => self.key(masking).and_then(|key| key.public_key_info()).ok().map(Value::from),
+            // `C_DigestKey` reads the value through this pseudo-attribute, even if the key is sensitive.
             A::DIGESTED_VALUE if may_read_secrets => self.unseal(masking).ok()?.remove(A::VALUE),
-            // A public key has a check value only if it was created by the rules of the `standard` profile.
-            // Those rules store a point on a curve of RFC 8410 without the OCTET STRING that SoftHSM has
-            // around it. The point has at most 57 bytes, so its length fits into one byte.
+            // SoftHSM wraps a point on an Edwards or Montgomery curve in an OCTET STRING. A key that was
+            // created by the rules of the `standard` profile stores the bare point, so the wrapper is added
+            // here. Only such a public key has a check value. The point has at most 57 bytes, so its length
+            // fits into one byte.
             A::EC_POINT
                 if self.attributes.contains(A::CHECK_VALUE) && self.key_type() != Some(KeyType::Ec) =>
             {
@@ -299,6 +311,7 @@ impl StoredObject {
     }
 
     pub(crate) fn class(&self) -> ObjectClass {
+        // `Self::new` has checked the class, so the fallback shouldn't be needed.
         class_of(&self.attributes).unwrap_or(ObjectClass::Data)
     }
 
@@ -348,7 +361,7 @@ impl StoredObject {
     pub(crate) fn strength(&self) -> Strength<'_> {
         Strength {
             class: self.class(),
-            key: self.key_type().unwrap_or(KeyType::GenericSecret),
+            key_type: self.key_type().unwrap_or(KeyType::GenericSecret),
             size: self.key_size(),
             attributes: &self.attributes,
         }
@@ -356,6 +369,7 @@ impl StoredObject {
 
     /// Returns the approximate size of the object in bytes.
     pub(crate) fn size(&self) -> usize {
+        // Each name counts with one more byte for its length.
         let acl_size: usize = self.acl.share_with.iter().map(|name| 1 + name.as_str().len()).sum();
         attributes_size(&self.attributes) + self.key_material.len() + acl_size
     }
@@ -368,15 +382,16 @@ impl StoredObject {
         self.attributes.bytes(A::UNIQUE_ID).unwrap_or_default()
     }
 
-    /// Returns the value for [`ObjectInfo::size`]. It's computed from the plain attributes, so the key
-    /// needn't be parsed.
+    /// Returns the value for [`ObjectInfo::size`]: bytes for a secret key, the parameter set for a
+    /// post-quantum key, and otherwise bits. It's computed from the plain attributes, so the key needn't be
+    /// parsed.
     fn key_size(&self) -> u32 {
         let size = match self.key_type() {
             None => 0,
             Some(KeyType::Rsa) => self.bit_length(A::MODULUS),
             Some(KeyType::Dsa | KeyType::Dh | KeyType::X942Dh) => self.bit_length(A::PRIME),
-            Some(key @ (KeyType::Ec | KeyType::EcEdwards | KeyType::EcMontgomery)) => {
-                return strongroom_crypto::curve_bits(key, &self.attributes);
+            Some(key_type @ (KeyType::Ec | KeyType::EcEdwards | KeyType::EcMontgomery)) => {
+                return strongroom_crypto::curve_bits(key_type, &self.attributes);
             }
             Some(KeyType::MlKem | KeyType::MlDsa | KeyType::SlhDsa) => {
                 return u32::try_from(self.attributes.ulong(A::PARAMETER_SET).unwrap_or(0)).unwrap_or(0);

@@ -1,4 +1,8 @@
 //! Decides whether enough users have approved an operation.
+//!
+//! A user who wants to perform the operation first requests a *quorum token* for its *service*, which is the
+//! kind of operation. Other users sign the token. The request for the operation then carries an *approval*:
+//! the token's data together with these signatures.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,8 +34,9 @@ pub(crate) struct Approved {
 
 /// A user who can approve an operation.
 pub(super) struct Approver<'r> {
-    /// The key and the version of the user's record.
-    record: (RecordKey, Revision),
+    record_key: RecordKey,
+    /// The version of the user's record.
+    record_version: Revision,
     pub(super) public_key: &'r Blob,
 }
 
@@ -44,9 +49,10 @@ impl Approved {
 }
 
 impl Change {
-    /// Adds the checks of an approval to the change, and deletes the approval's token.
+    /// Adds the checks of an approval to the change, as well as the deletion of the approval's token.
     pub(crate) fn with_approval(mut self, Approved { used_token, checks }: Approved) -> Self {
-        // A change can write each record only once, and may already delete the token for another reason.
+        // The deletion is skipped if the change already deletes the token for another reason, because a
+        // change can write each record only once.
         if let Some(deletion) = used_token
             && self.writes.iter().all(|write| write.key != deletion.key)
         {
@@ -62,10 +68,10 @@ impl Caller<'_> {
     /// Checks that at least `required` users have approved an operation of a service. `key` is the affected
     /// key, if the service is for keys. A quorum value of 0 or 1 needs no approval.
     ///
-    /// The token must be the caller's own, either detached or requested by the same process. It must be for
-    /// the same service and key, and neither used nor expired. Each signer must still be able to approve.
-    /// Each public key counts once, and the caller's own approval counts (AWS CloudHSM User Guide, "Using
-    /// CloudHSM CLI to manage quorum authentication (M of N access control)":
+    /// The token must be the caller's own, and usable in the caller's process. It must be for the same
+    /// service and key, and neither used nor expired. Each signer must still be able to approve. Each public
+    /// key counts once, and the caller's own approval counts (AWS CloudHSM User Guide, "Using CloudHSM CLI to
+    /// manage quorum authentication (M of N access control)":
     /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/quorum-auth-chsm-cli.html>).
     ///
     /// # Errors
@@ -89,7 +95,7 @@ impl Caller<'_> {
         let mut first_error = None;
         for approval in self.approvals.iter() {
             match self.usable_token(replica, approval, service, key) {
-                Ok(token) => return self.count_approvals(replica, token, approval, required),
+                Ok(token) => return self.check_signers(replica, token, approval, required),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
@@ -115,8 +121,10 @@ impl Caller<'_> {
         Ok(record)
     }
 
-    /// Returns a token that the caller has requested, and can use in this process. `has_mark` is whether the
-    /// token's data has this cluster's mark, and selects the message for a token that doesn't exist.
+    /// Returns a token that the caller has requested, and can use in this process.
+    ///
+    /// `has_mark` is whether the token's data identifies this cluster as its origin. If the token doesn't
+    /// exist, this flag selects the message: the token either was deleted, or belongs to another cluster.
     pub(super) fn own_token<'r>(
         &self,
         replica: &'r Replica,
@@ -126,12 +134,12 @@ impl Caller<'_> {
         let principal = self.require_login()?;
 
         let error = match replica.token(id) {
-            None if has_mark => messages::ended(),
+            None if has_mark => messages::deleted(),
             None => messages::other_cluster(),
             Some(record) if !record.value.is_requested_by(principal.role, &principal.user) => {
                 messages::other_requester(record.value.role, &record.value.user)
             }
-            Some(record) if !record.value.is_usable_in(self.hello.instance) => messages::other_program(),
+            Some(record) if !record.value.is_usable_in(self.hello.instance) => messages::other_process(),
             Some(record) => return Ok(record),
         };
         Err(self.with_vendor_message(Service::INVALID_PAIR, error))
@@ -145,8 +153,8 @@ impl Caller<'_> {
     }
 
     /// Checks that a token was signed with at least `required` different keys, and that each signer can still
-    /// approve with the same key.
-    pub(super) fn count_approvals(
+    /// approve with the same key. Returns the proof of approval for the change.
+    pub(super) fn check_signers(
         &self,
         replica: &Replica,
         record: &Versioned<Arc<QuorumToken>>,
@@ -163,17 +171,15 @@ impl Caller<'_> {
         for Signer { user, public_key } in signers {
             let approver = find_approver(replica, token.service, object.as_deref(), user)
                 .filter(|approver| approver.public_key == public_key)
-                .ok_or_else(messages::invalid_pair)?;
+                .ok_or_else(messages::invalid_signer)?;
             distinct_keys.insert(public_key);
-
-            let (record_key, version) = approver.record;
-            checks.push((record_key, Expect::Version(version)));
+            checks.push((approver.record_key, Expect::Version(approver.record_version)));
         }
         if distinct_keys.len() < usize::from(required) {
             return Err(messages::too_few(distinct_keys.len(), required));
         }
 
-        // The key's ACL determines who can approve, so the key must not change before the commit either.
+        // The key's ACL determines who can approve, so the commit must also fail if the key changes first.
         if let Some(handle) = token.key
             && let Some(key_record) = replica.object(handle)
         {
@@ -195,8 +201,8 @@ impl Caller<'_> {
     }
 }
 
-/// Returns the ID of the token whose data an approval contains. Returns `None` if no token can have data of
-/// that length.
+/// Returns the ID of the token whose data an approval contains. Returns `None` if the data has an impossible
+/// length: a token consists of one fixed-size part for each node.
 pub(super) fn token_id(Approval { data, .. }: &Approval) -> Option<[u8; 32]> {
     if data.is_empty() || !data.len().is_multiple_of(PART_LEN) || data.len() > PART_LEN * limits::MAX_NODES {
         return None;
@@ -206,8 +212,8 @@ pub(super) fn token_id(Approval { data, .. }: &Approval) -> Option<[u8; 32]> {
 
 /// Looks up a user who has a registered key and may approve operations of a service.
 ///
-/// Officers approve the operations of officers. Operations on the key `object` are approved by its owner, and
-/// by the users with whom the key is shared.
+/// An officer's operation is approved by officers. An operation on a key is approved by the key's owner, and
+/// by the users with whom the key is shared. `object` is that key.
 pub(super) fn find_approver<'r>(
     replica: &'r Replica,
     service: Service,
@@ -221,7 +227,11 @@ pub(super) fn find_approver<'r>(
     let role = service.approvers();
     let record = replica.user(role, user)?;
     let public_key = record.value.public_key.as_ref()?;
-    Some(Approver { record: (RecordKey::User(role, user.clone()), record.version), public_key })
+    Some(Approver {
+        record_key: RecordKey::User(role, user.clone()),
+        record_version: record.version,
+        public_key,
+    })
 }
 
 #[cfg(test)]

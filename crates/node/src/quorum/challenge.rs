@@ -1,8 +1,10 @@
 //! Challenges: data that a user signs to prove possession of a private key.
 //!
-//! Unauthenticated clients can request challenges, so the node doesn't store them. The node recognizes its
-//! own challenges by their nonce, which is a MAC over the other fields. Only the nonces of used challenges
-//! are stored, to prevent replays.
+//! Unauthenticated clients can request challenges, so storing them would let any client fill the node's
+//! memory. Instead, the node recognizes its own challenges by their nonce, which is a MAC over the other
+//! fields. Only the nonces of used challenges are stored, to prevent replays.
+//!
+//! A challenge has the same layout as one part of a quorum token (see [`data`]).
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -12,7 +14,7 @@ use strongroom_crypto::{ApproverKey, mac, random};
 use strongroom_model::{Blob, Error, Hash, Result, ReturnCode, Role, UserName, limits};
 use strongroom_wire::{ChallengeKind, InstanceId, Response, SignedChallenge};
 
-use super::data::{self, NONCE, PART_LEN, TokenPart};
+use super::data::{self, NONCE, NONCE_LEN, Nonce, PART_LEN, TokenPart};
 use super::token;
 use crate::access::Caller;
 
@@ -21,22 +23,25 @@ const MAX_CHALLENGE_AGE_SECONDS: u64 = 600;
 /// The maximum number of used challenges that a node stores. Each is evicted after
 /// [`MAX_CHALLENGE_AGE_SECONDS`].
 const MAX_USED_CHALLENGES: usize = 16_384;
-/// The maximum number of signed challenges that a node examines in one request. A client may send one from
-/// each node.
+/// The maximum number of signed challenges that a node examines in one request. A request can have several,
+/// because a challenge is valid only on the node that issued it, and a client may send one from each node.
 const MAX_SIGNED_CHALLENGES: usize = 2 * limits::MAX_NODES;
+
+/// The length of [`Challenges::secret`], in bytes.
+const SECRET_LEN: usize = 32;
 
 /// Issues and verifies a node's challenges.
 pub(crate) struct Challenges {
-    /// The key of the MAC that forms the nonces. It's random, so a restart invalidates all challenges.
+    /// The key of the MAC that computes the nonces. It's random, so a restart invalidates all challenges.
     secret: Blob,
     next_id: AtomicU32,
     /// The nonces of the used challenges, each with the time at which it can be evicted.
-    used: Mutex<HashMap<[u8; 16], u64>>,
+    used: Mutex<HashMap<Nonce, u64>>,
 }
 
 impl Default for Challenges {
     fn default() -> Self {
-        Self { secret: random::blob(32), next_id: AtomicU32::new(1), used: Mutex::default() }
+        Self { secret: random::blob(SECRET_LEN), next_id: AtomicU32::new(1), used: Mutex::default() }
     }
 }
 
@@ -82,6 +87,7 @@ impl Caller<'_> {
 
         for SignedChallenge { data, signature } in signed.iter().take(MAX_SIGNED_CHALLENGES) {
             let Some(challenge) = challenges.recognize(&scope, data, now) else { continue };
+            // As with a quorum token, the user signs the hash of the data.
             if key.verifies(&token::id(challenge), signature) {
                 return challenges.mark_used(challenge, now);
             }
@@ -102,11 +108,12 @@ impl Challenges {
             service: scope.service(),
             id,
             key: None,
-            nonce: [0; 16],
+            nonce: [0; NONCE_LEN],
             user: scope.user,
             time: now,
         };
 
+        // The nonce covers the other encoded fields, so it's filled in last.
         let mut challenge = fields.encode();
         let nonce = self.compute_nonce(scope, &challenge);
         challenge[NONCE].copy_from_slice(&nonce);
@@ -133,7 +140,7 @@ impl Challenges {
             return Err(Error::new(ReturnCode::DEVICE_MEMORY, message));
         }
 
-        let mut nonce = [0; 16];
+        let mut nonce = [0; NONCE_LEN];
         nonce.copy_from_slice(&challenge[NONCE]);
 
         // The nonce is kept for at least as long as the challenge is valid, even if the clock was set back.
@@ -148,7 +155,7 @@ impl Challenges {
     }
 
     /// Computes a challenge's nonce, which is a MAC over the scope and over the challenge's other fields.
-    fn compute_nonce(&self, scope: &Scope<'_>, challenge: &[u8; PART_LEN]) -> [u8; 16] {
+    fn compute_nonce(&self, scope: &Scope<'_>, challenge: &[u8; PART_LEN]) -> Nonce {
         // Only the last input has a variable length, so different inputs never concatenate to the same bytes.
         let inputs: [&[u8]; 7] = [
             b"strongroom challenge",
@@ -160,15 +167,15 @@ impl Challenges {
             scope.user.as_str().as_bytes(),
         ];
 
-        let mut nonce = [0; 16];
-        nonce.copy_from_slice(&mac::hmac(Hash::Sha256, &self.secret, &inputs)[..16]);
+        let mut nonce = [0; NONCE_LEN];
+        nonce.copy_from_slice(&mac::hmac(Hash::Sha256, &self.secret, &inputs)[..NONCE_LEN]);
         nonce
     }
 }
 
 impl Scope<'_> {
-    /// Returns the challenge's service number. No quorum service has these numbers, so a signed challenge can
-    /// never serve as an approval.
+    /// Returns the value for the challenge's service field. No quorum service has these numbers, so a signed
+    /// challenge can never serve as the approval of a quorum token.
     const fn service(&self) -> u16 {
         match self.kind {
             ChallengeKind::Registration => 1,

@@ -1,5 +1,6 @@
-//! The binary layout of a quorum token or a challenge. A token has one part of 80 bytes for each node, and a
-//! challenge is a single part.
+//! The binary layout of the data that users sign: a quorum token, to approve an operation, or a challenge, to
+//! prove possession of a key. A token has one part of 80 bytes for each node, and a challenge is a single
+//! part.
 //!
 //! AWS doesn't document the layout. It was derived from the sample in the AWS CloudHSM User Guide, "Using
 //! quorum authentication for admins":
@@ -8,8 +9,8 @@
 //! | offset | size | content, with numbers in big-endian order |
 //! |---|---|---|
 //! | 0 | 2 | version, 1 |
-//! | 2 | 2 | service |
-//! | 4 | 4 | token ID; in a quorum token, the [mark](with_mark) of its cluster |
+//! | 2 | 2 | service: the kind of operation |
+//! | 4 | 4 | ID: a counter in a challenge, and the cluster's [mark](with_mark) in a quorum token |
 //! | 8 | 8 | key handle, or 0 if the service isn't for keys |
 //! | 16 | 16 | nonce |
 //! | 32 | 32 | user name, padded with zeros |
@@ -25,6 +26,9 @@ use strongroom_model::{Handle, Hash, UserName};
 pub(super) const PART_LEN: usize = 80;
 const LAYOUT_VERSION: u16 = 1;
 
+pub(super) const NONCE_LEN: usize = 16;
+pub(super) type Nonce = [u8; NONCE_LEN];
+
 // The positions of the fields within a part.
 const VERSION: Range<usize> = 0..2;
 const SERVICE: Range<usize> = 2..4;
@@ -39,7 +43,7 @@ pub(super) struct TokenPart<'a> {
     pub(super) service: u16,
     pub(super) id: u32,
     pub(super) key: Option<Handle>,
-    pub(super) nonce: [u8; 16],
+    pub(super) nonce: Nonce,
     pub(super) user: &'a UserName,
     pub(super) time: u64,
 }
@@ -63,7 +67,8 @@ impl TokenPart<'_> {
 /// Replaces a part's ID with the cluster's mark: a hash of the cluster's serial number, the part's position
 /// in the token, and the other fields.
 ///
-/// The mark proves nothing. It only selects the error message for a token that the cluster doesn't have.
+/// Anyone can compute the mark, so it proves nothing. If the cluster doesn't know a token, the mark only
+/// selects the error message: the token either was deleted, or belongs to another cluster.
 pub(super) fn with_mark(mut part: [u8; PART_LEN], position: usize, serial: &str) -> [u8; PART_LEN] {
     let hash = digest(
         Hash::Sha256,

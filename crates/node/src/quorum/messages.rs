@@ -1,11 +1,13 @@
-//! The errors for missing and invalid approvals. Errors that are created with `Error::verbatim` have the
-//! message of AWS's cloudhsm-cli.
+//! The errors for missing and invalid quorum approvals. In this module, a *token* is a quorum token: the data
+//! that approvers sign to allow one operation.
+//!
+//! Errors that are created with `Error::verbatim` have the exact message of AWS's cloudhsm-cli.
 
 use strongroom_model::{Error, ReturnCode, Role, Service, UserName};
 
 /// The return code of all errors about approvals.
 const REJECTED: ReturnCode = ReturnCode::FUNCTION_REJECTED;
-/// The hint for a token that can't be used.
+/// The hint that ends the message for an unusable token.
 const GET_ANOTHER: &str = "get another with `strongroom quorum request FILE`, and have it approved";
 
 /// Returns the error for a request without an approval.
@@ -13,12 +15,14 @@ pub(super) fn missing(service: Service) -> Error {
     Error::verbatim(REJECTED, service.refusal())
 }
 
-/// Returns the error for a wrong signature, or for a signer who can't approve the operation.
-pub(super) fn invalid_pair() -> Error {
+/// Returns the error for a wrong signature, or for a signer who can't approve the operation. AWS's message
+/// calls both an invalid pair of user and signature.
+pub(super) fn invalid_signer() -> Error {
     Error::verbatim(REJECTED, Service::INVALID_PAIR)
 }
 
-/// Returns the error for an approval whose data can't be a token, and for too many approvals or signatures.
+/// Returns the error for a malformed approval: its data can't be a token, or it has too many signatures. A
+/// request with too many approvals gets the same error.
 pub(super) fn malformed() -> Error {
     Error::verbatim(REJECTED, "InvalidQuorumSignature")
 }
@@ -54,7 +58,7 @@ pub(super) fn expired() -> Error {
 
 /// Returns the error for a token of this cluster that no longer exists. The message lists all possible
 /// causes, because the cluster keeps no trace of deleted tokens.
-pub(super) fn ended() -> Error {
+pub(super) fn deleted() -> Error {
     let cause =
         "the quorum token was used already, or a deletion, a logout, a new password or a restart ended it";
     Error::new(REJECTED, format!("{cause}: {GET_ANOTHER}"))
@@ -76,8 +80,8 @@ pub(super) fn other_requester(role: Role, user: &UserName) -> Error {
     )
 }
 
-/// Returns the error for a token that is bound to another process of the caller.
-pub(super) fn other_program() -> Error {
+/// Returns the error for the caller's own token, if it's bound to another process.
+pub(super) fn other_process() -> Error {
     Error::new(
         REJECTED,
         format!("only the program that generated the quorum token can use it: {GET_ANOTHER}"),
@@ -95,6 +99,6 @@ pub(super) fn second_token(user: &UserName, service: Service) -> Error {
 
 /// Returns the error for a quorum value that is out of range, or higher than the number of users who can
 /// approve.
-pub(crate) fn invalid_value() -> Error {
+pub(crate) fn invalid_quorum_value() -> Error {
     Error::verbatim(ReturnCode::ARGUMENTS_BAD, "Invalid quorum value provided.")
 }

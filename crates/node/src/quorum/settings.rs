@@ -1,7 +1,9 @@
-//! The cluster's quorum settings: the quorum values for operations of officers, and the lifetimes of tokens.
+//! The cluster's quorum settings: the lifetimes of quorum tokens, and the quorum values for officers'
+//! operations. A *quorum value* is the number of approvals that a *service* needs. The officers' services are
+//! `user`, `quorum` and `cluster`.
 //!
-//! This module also keeps changes of users from leaving the cluster with too few officers to reach its
-//! quorums.
+//! This module also rejects the removal of an officer, or of an officer's key, if too few officers would
+//! remain to reach the quorum values.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -14,7 +16,7 @@ use crate::access::Caller;
 use crate::state::{Change, Expect, Policy, RecordKey, Replica, Revision};
 
 /// The range in which officers can set the lifetimes of tokens, in seconds.
-const TOKEN_LIFETIME_RANGE: RangeInclusive<u32> = 1..=86_400;
+const TOKEN_LIFETIME_SECONDS: RangeInclusive<u32> = 1..=86_400;
 
 impl Caller<'_> {
     pub(crate) fn quorum_settings(&self) -> Response {
@@ -33,7 +35,7 @@ impl Caller<'_> {
             return Err(Error::new(ReturnCode::ARGUMENTS_BAD, message));
         }
         if !(1..=QuorumSettings::MAX).contains(&value) {
-            return Err(messages::invalid_value());
+            return Err(messages::invalid_quorum_value());
         }
 
         self.update_settings(|replica, settings| {
@@ -47,6 +49,7 @@ impl Caller<'_> {
                 return Err(Error::new(ReturnCode::ARGUMENTS_BAD, message));
             }
 
+            // The commit fails if one of the officers who make the new value reachable changes first.
             let mut approval = self.check_officer_approval(replica, Service::Quorum)?;
             for (key, expect) in approvers.commit_checks(value) {
                 approval = approval.with_check(key, expect);
@@ -55,22 +58,26 @@ impl Caller<'_> {
             match service {
                 Service::User => settings.user = value,
                 Service::Quorum => settings.quorum = value,
+                // The services for keys were rejected above.
                 _ => settings.cluster = value,
             }
             Ok(approval)
         })
     }
 
-    /// Sets how long new tokens are valid after they are `generated`, and after they are `approved`, in
-    /// seconds. `None` keeps the current value.
+    /// Sets the lifetimes of new tokens, in seconds. `generated` is the time for approving a token after it
+    /// was generated, and `approved` is the time for using it after that. `None` keeps the current value.
     pub(crate) fn set_quorum_timeouts(
         &self,
         generated: Option<u32>,
         approved: Option<u32>,
     ) -> Result<Response> {
-        if [generated, approved].into_iter().flatten().any(|seconds| !TOKEN_LIFETIME_RANGE.contains(&seconds))
+        if [generated, approved]
+            .into_iter()
+            .flatten()
+            .any(|seconds| !TOKEN_LIFETIME_SECONDS.contains(&seconds))
         {
-            let (min, max) = TOKEN_LIFETIME_RANGE.into_inner();
+            let (min, max) = TOKEN_LIFETIME_SECONDS.into_inner();
             return Err(Error::new(
                 ReturnCode::ARGUMENTS_BAD,
                 format!("the lifetime of quorum tokens must be {min} to {max} seconds"),
@@ -80,6 +87,8 @@ impl Caller<'_> {
         self.update_settings(|replica, settings| {
             settings.generated = generated.unwrap_or(settings.generated);
             settings.approved = approved.unwrap_or(settings.approved);
+
+            // Setting the lifetimes needs no approvals.
             self.add_officer_checks(replica, Approved::default())
         })
     }
@@ -103,8 +112,8 @@ impl Caller<'_> {
         Ok(Response::Done)
     }
 
-    /// Like [`Self::check_approval`], but for an operation of officers, whose quorum value is in the policy.
-    /// The commit fails if the policy or the officer's record changes first.
+    /// Like [`Self::check_approval`], but for an officer's operation, whose quorum value is in the cluster's
+    /// policy record. The commit fails if the policy or the officer's record changes first.
     ///
     /// # Errors
     ///
@@ -124,6 +133,7 @@ impl Caller<'_> {
         let policy_version = replica.policy_version().map_or(Expect::Absent, Expect::Version);
         let approval = approval.with_check(RecordKey::Policy, policy_version);
 
+        // `C_InitToken` gets here without an officer's login.
         let Some(officer) = self.principal.filter(|principal| principal.role == Role::Admin) else {
             return Ok(approval);
         };
@@ -132,17 +142,17 @@ impl Caller<'_> {
     }
 }
 
-/// Checks that enough approvers remain if a user is deleted. Returns the checks that keep this true until the
-/// commit.
+/// Checks that enough approvers remain if a user is deleted. Returns commit checks that fail if one of these
+/// approvers changes in the meantime.
 ///
-/// The checks also require that another officer still exists, because any client can activate a cluster that
-/// has no officers.
-pub(crate) fn check_officers_without(
+/// If the user is an officer, the commit checks also require that another officer still exists. A cluster
+/// without officers would be open to any client, which could activate it again.
+pub(crate) fn check_user_deletable(
     replica: &Replica,
     role: Role,
     name: &UserName,
 ) -> Result<Vec<(RecordKey, Expect)>> {
-    let mut checks = check_approvers_without(replica, role, name)?;
+    let mut checks = check_key_removable(replica, role, name)?;
 
     if role == Role::Admin
         && let Some((_, other, _)) =
@@ -154,9 +164,9 @@ pub(crate) fn check_officers_without(
 }
 
 /// Checks that the remaining officers can still reach every quorum value if a user's key is removed.
-/// Otherwise the cluster could no longer be administered. Returns the checks that keep this true until the
-/// commit.
-pub(crate) fn check_approvers_without(
+/// Otherwise the cluster could no longer be administered. Returns commit checks that fail if one of these
+/// officers changes in the meantime.
+pub(crate) fn check_key_removable(
     replica: &Replica,
     role: Role,
     name: &UserName,
@@ -180,8 +190,8 @@ pub(crate) fn check_approvers_without(
     Ok(approvers.commit_checks(required).collect())
 }
 
-/// The officers who have a registered key, with the versions of their records. The map is keyed by the public
-/// key, because officers who have the same key count as one approver.
+/// The officers who have a registered key: the name and the record version of each. The map is keyed by the
+/// public key, because officers who have the same key count as one approver.
 struct ApprovingOfficers<'r>(BTreeMap<&'r Blob, (&'r UserName, Revision)>);
 
 impl<'r> ApprovingOfficers<'r> {
@@ -197,7 +207,7 @@ impl<'r> ApprovingOfficers<'r> {
         self.0.len()
     }
 
-    /// Returns the checks that keep the records of `count` of the officers from changing before a commit.
+    /// Picks `count` of the officers, and returns commit checks that fail if one of their records changes.
     fn commit_checks(self, count: u8) -> impl Iterator<Item = (RecordKey, Expect)> {
         let officers = self.0.into_values().take(usize::from(count));
         officers.map(|(name, version)| (RecordKey::User(Role::Admin, name.clone()), Expect::Version(version)))

@@ -1,4 +1,7 @@
 //! The rules for one quorum token: its ID, who can use it, when it expires, and how many approvals it needs.
+//!
+//! A token is normally bound to the process that requested it. A *detached* token isn't: any process of the
+//! token's user can use it.
 
 use strongroom_model::{Hash, Service};
 use strongroom_wire::{InstanceId, QuorumSettings};
@@ -6,7 +9,7 @@ use strongroom_wire::{InstanceId, QuorumSettings};
 use crate::objects::stored_object::StoredObject;
 use crate::state::{Change, Expect, QuorumToken, RecordKey, Replica};
 
-/// The [`QuorumToken::instance`] of a detached token, which any process of the token's user can use.
+/// The [`QuorumToken::instance`] of a detached token.
 pub(crate) const DETACHED: InstanceId = InstanceId([0; 16]);
 
 impl QuorumToken {
@@ -15,11 +18,12 @@ impl QuorumToken {
         self.instance == DETACHED || self.instance == instance
     }
 
-    /// Returns whether the token is deleted when a process logs out or disconnects.
+    /// Returns whether the token is bound to a process, and is therefore deleted when that process logs out
+    /// or disconnects.
     ///
-    /// A client chooses its own instance ID, and must not be able to delete all detached tokens by choosing
-    /// [`DETACHED`].
-    pub(crate) fn ends_with(&self, instance: InstanceId) -> bool {
+    /// Detached tokens are excluded explicitly. A client chooses its own instance ID, and could otherwise
+    /// delete all detached tokens by choosing [`DETACHED`].
+    pub(crate) fn is_bound_to(&self, instance: InstanceId) -> bool {
         self.instance != DETACHED && self.instance == instance
     }
 
@@ -30,8 +34,9 @@ impl QuorumToken {
 
     /// Returns when the token expires, in seconds since 1970.
     ///
-    /// A token has one lifetime until it's approved, and a second lifetime after that. Approvals arrive with
-    /// the request that uses the token, so the second lifetime starts only if that request fails.
+    /// A token has one lifetime until it's approved, and a second lifetime after that. The node learns of
+    /// approvals only from the request that uses the token, and a successful request deletes the token. The
+    /// second lifetime therefore starts only if that request fails.
     pub(super) fn expires(&self) -> u64 {
         match self.approved {
             None => self.created.saturating_add(self.seconds_to_approve.into()),
@@ -42,7 +47,7 @@ impl QuorumToken {
 
 impl Change {
     /// Adds the deletion of every quorum token for which `is_selected` returns `true`.
-    pub(crate) fn without_tokens(
+    pub(crate) fn and_delete_tokens(
         mut self,
         replica: &Replica,
         is_selected: impl Fn(&QuorumToken) -> bool,
@@ -66,8 +71,9 @@ pub(super) fn settings(replica: &Replica) -> QuorumSettings {
     replica.policy().map_or_else(QuorumSettings::default, |policy| policy.quorum)
 }
 
-/// Returns the number of approvals that a service needs. The services for keys take the number from the ACL
-/// of `key`, and the other services from the cluster's `settings`.
+/// Returns the number of approvals that a service needs. For an operation on a key, the number is in the ACL
+/// of `key`. For an officer's operation, it's in the cluster's `settings`. The result 1 means that no
+/// approvals are needed.
 pub(super) fn required_approvals(
     settings: &QuorumSettings,
     service: Service,

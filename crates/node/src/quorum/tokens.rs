@@ -1,4 +1,5 @@
-//! Creates, lists and deletes quorum tokens.
+//! Creates, lists and deletes quorum tokens. A quorum token is the data that approvers sign to allow one
+//! operation of one user.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use crate::node::Node;
 use crate::state::{Change, CommitError, Expect, QuorumToken, Record, RecordKey, Replica};
 use crate::users::permissions::Permission;
 
-/// The number of times that a node tries to delete a disconnected process's tokens if the commit conflicts.
+/// The maximum number of attempts to delete a disconnected process's tokens. Only conflicts are retried.
 const MAX_CLEANUP_ATTEMPTS: usize = 3;
 
 impl Caller<'_> {
@@ -56,11 +57,13 @@ impl Caller<'_> {
         Ok(Response::Bytes(Blob::from(data)))
     }
 
-    /// Returns the data of a new token, which has one part with a random nonce for each node.
+    /// Returns the data of a new token. It has one part for each node, and each part has a random nonce.
     fn new_token_data(&self, service: Service, key: Option<Handle>, user: &UserName, time: u64) -> Vec<u8> {
-        let node_count = self.node.cluster_handle.members().0.len().max(1);
+        let (members, _epoch) = self.node.cluster_handle.members();
+        let node_count = members.len().max(1);
 
         let parts = (0..node_count).flat_map(|position| {
+            // `with_mark` replaces the ID.
             let part =
                 TokenPart { service: service.number(), id: 0, key, nonce: random::bytes(), user, time };
             data::with_mark(part.encode(), position, self.node.serial())
@@ -68,8 +71,8 @@ impl Caller<'_> {
         parts.collect()
     }
 
-    /// Checks that a token names a key if and only if its service is for keys, and that the key needs
-    /// approvals.
+    /// Checks the key of a new token. A service for keys needs a key that requires approvals, and the other
+    /// services accept no key.
     fn check_token_key(&self, service: Service, key: Option<Handle>) -> Result<()> {
         let message = match key {
             None if !service.is_for_a_key() => return Ok(()),
@@ -81,6 +84,7 @@ impl Caller<'_> {
             }
             Some(key) => {
                 let object = self.locate(key)?.object;
+                // The settings don't matter, because a key has its own quorum values.
                 if token::required_approvals(&QuorumSettings::default(), service, Some(&object)) > 1 {
                     return Ok(());
                 }
@@ -119,6 +123,7 @@ impl Caller<'_> {
             service: token.service,
             key: token.key,
             required,
+            // Signatures aren't stored, so the node knows only whether a token had enough of them.
             approvals: if token.approved.is_some() { required } else { 0 },
             seconds_left: u32::try_from(token.expires() - now).unwrap_or(u32::MAX),
         }
@@ -129,7 +134,7 @@ impl Caller<'_> {
         let principal = self.require_login()?;
 
         self.commit(|replica| {
-            let change = Change::default().without_tokens(replica, |token| {
+            let change = Change::default().and_delete_tokens(replica, |token| {
                 all || token.is_requested_by(principal.role, &principal.user)
             });
             Ok((change, ()))
@@ -137,8 +142,8 @@ impl Caller<'_> {
         Ok(Response::Done)
     }
 
-    /// After a failed request, records the time of approval in each token that had enough approvals. The
-    /// token's second lifetime starts at that time.
+    /// After a failed request, records the time of approval in each token that had enough approvals. From
+    /// that time, the user has [`QuorumToken::seconds_to_use`] to retry the operation.
     pub(crate) fn record_approval_times(&self) {
         if self.principal.is_none() {
             return;
@@ -156,7 +161,8 @@ impl Caller<'_> {
             let Some(id) = approval.token else { continue };
             let Some(record) = replica.token(&id) else { continue };
 
-            // A request may contain the same token twice, but a change can write the token only once.
+            // A token is skipped if it already has a time of approval. That includes a token that occurs
+            // twice in the request, because a change can write a record only once.
             let key = RecordKey::Token(id);
             let is_recorded =
                 record.value.approved.is_some() || change.writes.iter().any(|write| write.key == key);
@@ -176,7 +182,7 @@ impl Caller<'_> {
     fn reaches_quorum(&self, replica: &Replica, token: &QuorumToken, approval: &VerifiedApproval) -> bool {
         let required = self.required_approvals(replica, token);
         let Ok(record) = self.usable_token(replica, approval, token.service, token.key) else { return false };
-        required > 1 && self.count_approvals(replica, record, approval, required).is_ok()
+        required > 1 && self.check_signers(replica, record, approval, required).is_ok()
     }
 
     fn required_approvals(&self, replica: &Replica, token: &QuorumToken) -> u8 {
@@ -190,8 +196,8 @@ impl Node {
     /// while its process is connected. A failure is ignored, since the tokens expire anyway.
     pub(crate) fn delete_process_tokens(&self, instance: InstanceId) {
         for _ in 0..MAX_CLEANUP_ATTEMPTS {
-            let change =
-                Change::default().without_tokens(&self.replica.read(), |token| token.ends_with(instance));
+            let change = Change::default()
+                .and_delete_tokens(&self.replica.read(), |token| token.is_bound_to(instance));
             if change.writes.is_empty() {
                 return;
             }
@@ -204,8 +210,8 @@ impl Node {
     }
 }
 
-/// Checks the limits on unexpired tokens: one exclusive token for each user and service, and a total for the
-/// cluster.
+/// Checks the limits on unexpired tokens. The cluster has a maximum number of tokens, and a user can have
+/// only one [exclusive](QuorumToken::is_exclusive) token for each service.
 fn check_new_token(replica: &Replica, new: &QuorumToken) -> Result<()> {
     let tokens = replica.tokens().map(|(_, record)| &record.value);
 
@@ -227,13 +233,13 @@ fn check_new_token(replica: &Replica, new: &QuorumToken) -> Result<()> {
     Ok(())
 }
 
-/// Returns the change that evicts the expired tokens, if the cluster is at its limit. Until then, expired
-/// tokens are kept so that their users get a precise error message.
+/// Returns the change that evicts the expired tokens. The change is empty unless the cluster is at its limit:
+/// expired tokens are kept as long as possible, so that an attempt to use one is reported as expired.
 fn evict_expired_if_full(replica: &Replica, now: u64) -> Change {
     if replica.tokens().count() < limits::MAX_QUORUM_TOKENS {
         return Change::default();
     }
-    Change::default().without_tokens(replica, |token| token.expires() <= now)
+    Change::default().and_delete_tokens(replica, |token| token.expires() <= now)
 }
 
 fn sort_key(info: &QuorumTokenInfo) -> (Service, &UserName, Option<Handle>, u32) {

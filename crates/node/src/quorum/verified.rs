@@ -1,8 +1,9 @@
-//! Verifies the signatures of a request's approvals.
+//! Verifies the signatures of a request's approvals. An *approval* is the data of a quorum token, together
+//! with the signatures of the users who allow the token's operation.
 //!
-//! Verifying a signature takes about 50 microseconds, and a request can contain 512 signatures. The node
-//! therefore verifies them once, before the request's handler runs, and without the replica's lock, which
-//! would block all other requests.
+//! Verifying a signature takes about 50 microseconds, and a request can contain 512 signatures. Doing that
+//! under the replica's lock would block all other requests. The node therefore verifies the signatures once,
+//! without the lock, before the request's handler runs.
 //!
 //! Only approvals of the caller's own valid tokens are verified, so an unauthenticated client can't cause
 //! this work.
@@ -26,7 +27,7 @@ pub(crate) struct VerifiedApprovals(Vec<VerifiedApproval>);
 pub(super) struct VerifiedApproval {
     /// The token's ID, or `None` if the approved data can't be a token.
     pub(super) token: Option<[u8; 32]>,
-    /// Whether the approved data has this cluster's mark.
+    /// Whether the approved data identifies this cluster as its origin (see [`data::with_mark`]).
     pub(super) has_mark: bool,
     /// The users who signed the token, or the reason why the signatures don't count.
     pub(super) signers: Result<Vec<Signer>>,
@@ -99,11 +100,11 @@ fn claimed_signer(
     signature: &Signature,
 ) -> Result<Signer> {
     if signature.role.is_some_and(|role| role != service.approvers()) {
-        return Err(messages::invalid_pair());
+        return Err(messages::invalid_signer());
     }
 
     let approver =
-        find_approver(replica, service, key, &signature.user).ok_or_else(messages::invalid_pair)?;
+        find_approver(replica, service, key, &signature.user).ok_or_else(messages::invalid_signer)?;
     Ok(Signer { user: signature.user.clone(), public_key: approver.public_key.clone() })
 }
 
@@ -113,7 +114,7 @@ fn verify_signatures(id: &[u8; 32], signers: Vec<Signer>, signatures: &[Signatur
     for (signer, signature) in signers.iter().zip(signatures) {
         let key = ApproverKey::from_spki(&signer.public_key);
         if !key.is_ok_and(|key| key.verifies(id, &signature.signature)) {
-            return Err(messages::invalid_pair());
+            return Err(messages::invalid_signer());
         }
     }
     Ok(signers)

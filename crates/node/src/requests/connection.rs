@@ -1,4 +1,8 @@
 //! A client's connection: authenticates the client, and dispatches its requests.
+//!
+//! A login returns a *ticket*, which is an encrypted proof of that login. The client can attach the ticket to
+//! a request on any connection, instead of sending the password again. The connection then keeps the login as
+//! its [`Principal`], and checks at the start of each request that it's still valid.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -15,9 +19,9 @@ use crate::node::Node;
 use crate::quorum::{DETACHED, VerifiedApprovals};
 use crate::sessions::process_group::{ProcessGroup, SessionId};
 use crate::state::{Revision, TicketAuthorization};
-use crate::users::ConnectionId;
 use crate::users::permissions::Permission;
 use crate::users::ticket::Principal;
+use crate::users::{ConnectionId, Deregistration};
 
 /// The session number for queries that the daemon makes on a client's behalf, outside of a request.
 pub(crate) const NO_SESSION: u64 = 0;
@@ -31,14 +35,15 @@ pub struct Connection {
     peer: Option<Arc<dyn Display + Send + Sync>>,
     /// The user who is logged in, if any.
     principal: Option<Principal>,
-    /// The cluster's authorization of the principal's ticket.
+    /// The cluster's guarantee that a logout of the principal's ticket will reach this node.
     authorization: TicketAuthorization,
     connection_id: ConnectionId,
     /// Whether the current request can use the cluster's state.
     pub(crate) staleness: RequestStaleness,
     /// The verified approvals of the current request.
     approvals: VerifiedApprovals,
-    /// The unusual kind of signature that a fault plan has chosen for the current request.
+    /// The valid but rare kind of signature that the current request must return, if a fault plan has chosen
+    /// one.
     chosen_signature: Option<UnusualAnswer>,
 }
 
@@ -74,7 +79,8 @@ impl Connection {
         self.peer = Some(peer);
     }
 
-    /// Makes the next requests return an unusual kind of signature. Only a fault plan may request this.
+    /// Makes the following requests return a valid but rare kind of signature, until this is reset with
+    /// `None`. The daemon calls this method only to inject a fault, so a client can't choose its signatures.
     pub fn choose_signatures(&mut self, kind: Option<UnusualAnswer>) {
         self.chosen_signature = kind;
     }
@@ -93,34 +99,37 @@ impl Connection {
         if let Some(attach) = attach {
             self.attach_login(attach);
         }
-        let mut detached = has_ticket && self.principal.is_none();
+        let mut is_login_invalid = has_ticket && self.principal.is_none();
 
         let (revision_before, login_status) = self.start_request(&extras);
         match login_status {
-            // If the node reported the login as ended, the client would discard a ticket that other nodes
-            // accept.
+            // The client is sent to another node. If this node reported the login as ended, the client would
+            // discard a ticket that other nodes accept.
             LoginStatus::Unverifiable(error) if depends_on_login(&request) => {
                 return self.redirect(revision_before, error);
             }
-            LoginStatus::Ended => detached = true,
+            LoginStatus::Ended => is_login_invalid = true,
             LoginStatus::Unchanged | LoginStatus::Unverifiable(_) => {}
         }
         if has_ticket && let Some(principal) = &self.principal {
             self.node.journal.record_ticket_login(self.hello.instance, principal);
         }
 
-        let is_read_only = request.is_idempotent();
+        let is_idempotent = request.is_idempotent();
         let mut result = self.execute(session, &extras, request);
 
-        // A user who still appears to be logged in would look for the mistake in the handle.
-        if detached && result.as_ref().is_err_and(Error::is_missing_object) {
+        // Without its login, the client can't see its keys. The error names that cause, because "invalid
+        // handle" would mislead a user who believes that the login is still valid.
+        if is_login_invalid && result.as_ref().is_err_and(Error::is_missing_object) {
             result = Err(login_ended());
         }
 
-        // A read belongs to the revision before the request, and a change to the revision after the request.
-        let revision = if is_read_only { revision_before } else { self.node.revision() };
+        // Clients cache objects until the revision changes. A read reports the revision from before the
+        // request, so that a concurrent change invalidates its result. A write reports a revision that
+        // includes the write.
+        let revision = if is_idempotent { revision_before } else { self.node.revision() };
         let epoch = self.node.cluster_handle.epoch();
-        Reply { revision, epoch, detached, readiness: self.staleness.readiness(), result }
+        Reply { revision, epoch, detached: is_login_invalid, readiness: self.staleness.readiness(), result }
     }
 
     /// Replaces the connection's login. A ticket that the node rejects leaves the client unauthenticated.
@@ -135,9 +144,10 @@ impl Connection {
         self.set_principal(principal);
     }
 
-    /// Resets `staleness` for a new request, and checks the connection's login against the replica. Also
-    /// returns the replica's revision.
+    /// Resets `staleness` for a new request, and checks the connection's login against the replica. A login
+    /// that has ended is removed. Returns the replica's revision and the result of the check.
     fn start_request(&mut self, extras: &Extras) -> (Revision, LoginStatus) {
+        // A node that might miss a logout of the ticket counts as disconnected.
         let connected = self.node.is_connected() && self.authorize_ticket();
 
         let replica = self.node.replica.read();
@@ -146,7 +156,9 @@ impl Connection {
         let revision = replica.revision();
 
         let Some(principal) = &self.principal else { return (revision, LoginStatus::Unchanged) };
-        let user_version = principal.user_version(&replica);
+
+        // A valid login depends only on the user's record. An invalid one may result from any change.
+        let user_version = principal.user_version_if_valid(&replica);
         self.staleness.observe(user_version.unwrap_or(Revision::MAX));
         drop(replica);
 
@@ -222,14 +234,16 @@ impl Connection {
             return self.dispatch(properties, session, extras, request);
         }
 
-        // For the use of a key, the log records only the approvers. Such a request must not fail because the
-        // log is full.
+        // A request without an audit rule is here only to log its approvers. This applies to uses of keys,
+        // which must not fail because the log is full, so no space is reserved for them.
         if properties.audit.is_some() {
             self.node.journal.reserve()?;
         }
 
         let instance = self.hello.instance;
         let user_before = self.principal.as_ref().map(Principal::role_and_name);
+
+        // The approvals of an unauthenticated client are never verified, so they aren't logged either.
         let approvals = if user_before.is_some() { extras.approvals.as_slice() } else { &[] };
         let audited = AuditedRequest::new(
             properties.audit.clone(),
@@ -248,9 +262,11 @@ impl Connection {
             self.node.journal.remember_login(instance, principal);
         }
 
-        let written = self.write_events(audited, &result, user_after.or(user_before));
+        // The events are written even if the request has failed. The request's error takes precedence over
+        // the log's.
+        let write_result = self.write_events(audited, &result, user_after.or(user_before));
         let response = result?;
-        written?;
+        write_result?;
         Ok(response)
     }
 
@@ -266,6 +282,7 @@ impl Connection {
         let is_unauthenticated = actor.is_none();
         let mut events = audited.events(result, actor, has_other_nodes);
 
+        // A failed login is logged with the client's address or process.
         if let Err(error) = result
             && let Some(peer) = &self.peer
             && let Some(event) = events.last_mut()
@@ -314,7 +331,7 @@ impl Connection {
         request: Request,
     ) -> Result<Response> {
         let caller = self.caller(session, extras);
-        caller.accept_request(properties, &request)?;
+        caller.prepare_request(properties, &request)?;
 
         match request {
             Request::Login(login) => {
@@ -343,8 +360,10 @@ impl Connection {
             Request::SetPin { login, new } => caller.set_pin(&login, &new),
             Request::CreateUser(login) => caller.create_user(&login),
             Request::DeleteUser { role, user } => caller.delete_user(role, &user),
-            Request::ChangePassword(login) => caller.change_password(&login, false),
-            Request::ChangePasswordAndDeregister(login) => caller.change_password(&login, true),
+            Request::ChangePassword(login) => caller.change_password(&login, Deregistration::NotRequested),
+            Request::ChangePasswordAndDeregister(login) => {
+                caller.change_password(&login, Deregistration::Requested)
+            }
             Request::ListUsers => Ok(caller.list_users()),
             Request::Find { template, after, limit } => caller.find(&template, after, limit),
             Request::FindDuplicates { template, after, limit } => {
@@ -443,19 +462,22 @@ impl Drop for Connection {
 impl Caller<'_> {
     /// Runs the checks that precede every handler: the node's state, the caller's permission, and the ACL in
     /// the request. For a logout, also deletes the private session objects of the caller's process.
-    fn accept_request(&self, properties: &RequestProperties, request: &Request) -> Result<()> {
+    fn prepare_request(&self, properties: &RequestProperties, request: &Request) -> Result<()> {
         if matches!(request, Request::Logout) {
-            // The response to a logout reveals no changes of other clients, so it needn't wait for them.
-            self.require_single_records()?;
+            // `require_cluster_state` would delay the response until all changes are replicated. A logout
+            // reveals no changes of other clients, so the weaker check is enough.
+            self.require_individual_records()?;
 
-            // The session state is deleted even if the login has already ended and the permission check
-            // fails, because the next login may be that of a new user with the same name.
+            // The private session objects are deleted before the permission check, which fails if the login
+            // has already ended. Otherwise a new user with the same name could log in and find them.
             self.process_group.log_out(self.hello.instance);
         } else if properties.state == RequiredState::WholeCluster {
             self.require_cluster_state()?;
         }
 
-        // SoftHSM's security officer can use the same keys as a session without a login.
+        // In SoftHSM, the officer can use keys that are public objects, as a session without a login can. The
+        // permission table forbids that, so it's skipped here. `Caller::authorize` still rejects the use of
+        // private objects.
         let is_exempt = properties.permission == Permission::UseKeys && self.node.imitates_softhsm();
         if !is_exempt {
             properties.permission.check(self.principal, self.profile)?;

@@ -1,7 +1,8 @@
 //! Dry runs, which determine whether AWS CloudHSM would accept a request.
 //!
 //! The request's own handler runs with the `cloudhsm` profile, and stops before it uses a key or changes
-//! anything. In a cluster with another profile, the result is called a forecast.
+//! anything. In a cluster with another profile, the result is called a *forecast*. If a request's keys allow
+//! no reliable forecast, the response is a [`NoForecast`] with the reason.
 
 use strongroom_model::{Profile, ProfileSettings, Result, ReturnCode};
 use strongroom_wire::{AttributeResult, BASE_PROTOCOL, Extras, NoForecast, Request, Response};
@@ -23,8 +24,8 @@ impl Connection {
     ) -> Result<Response> {
         let caller = self.caller(session, extras);
 
-        // Older libraries also request dry runs of their own internal lookups, and don't know the response
-        // `NoForecast`.
+        // Older clients request dry runs of their own internal lookups too, so their lookups simply pass.
+        // These clients also don't know the response `NoForecast`, and get `Done` in its place below.
         let is_old_client = caller.hello.protocol <= BASE_PROTOCOL;
         if is_old_client && !handler_supports_dry_run(&request) {
             return Ok(Response::Done);
@@ -40,9 +41,11 @@ impl Connection {
             no_forecast = match caller.no_forecast_reason(cloudhsm, &mut request) {
                 Ok(reason) => reason,
                 Err(_) if is_old_client => return Ok(Response::Done),
-                // The key was deleted, or the login has ended, since the module cached the key.
+                // The client has cached the key, but the key was deleted or the login has ended since then.
                 Err(_) => return Ok(Response::NoForecast(NoForecast::Failed)),
             };
+
+            // The settings are replaced only for this request, and are restored below.
             self.staleness.profile_settings = cloudhsm;
             self.staleness.is_forecast = true;
         }
@@ -55,7 +58,7 @@ impl Connection {
         Ok(if is_old_client { Response::Done } else { no_forecast.map_or(response, Response::NoForecast) })
     }
 
-    /// Runs the checks of a request under the current profile settings, without any of its effects.
+    /// Runs the checks of a request with the current profile settings, without any of its effects.
     fn simulate(
         &mut self,
         properties: &RequestProperties,
@@ -75,13 +78,15 @@ impl Connection {
         properties.permission.check(caller.principal, caller.profile)?;
 
         match request {
+            // These requests have no effects, so they run as usual.
             Request::Mechanisms | Request::Object { .. } => {
                 return self.dispatch(properties, session, extras, request);
             }
+            // Only the role and the presence of a user name are checked, not the password.
             Request::Login(login) => _ = caller.login_name(login.role, login.user.as_ref())?,
             Request::Update { stream, data } => caller.check_part_len(stream, data.len())?,
-            // The values aren't returned, because CloudHSM's defaults may protect a key less than the key's
-            // actual attributes do.
+            // Only errors are reported. Returning the values could leak a key, because the forecast applies
+            // CloudHSM's defaults, which may protect the key less than its actual attributes do.
             Request::GetAttributes { handle, types } => {
                 let results = caller.get_attributes(handle, &types)?.into_attributes()?;
                 if results.contains(&AttributeResult::Sensitive) {
@@ -108,7 +113,8 @@ impl Caller<'_> {
         if self.extras.is_dry_run { Err(ReturnCode::OK.into()) } else { Ok(()) }
     }
 
-    /// Returns the reason why the request's keys allow no forecast, if there is such a reason.
+    /// Returns the reason why the request's keys allow no forecast, or `None` if they allow one. The request
+    /// isn't modified: it's mutable only for `Request::handles_mut`.
     ///
     /// # Errors
     ///
@@ -120,12 +126,15 @@ impl Caller<'_> {
         request: &mut Request,
     ) -> Result<Option<NoForecast>> {
         let depends_on_key = match request {
-            // The actual request has already destroyed the object, so a lookup would fail.
+            // The dry run follows the actual request, which has already destroyed the object. A lookup would
+            // fail.
             Request::Destroy { .. } => return Ok(None),
             Request::GetAttributes { types, .. } => types.iter().any(|attribute| attribute.is_key_material()),
             _ => true,
         };
 
+        // The objects are looked up even if the result doesn't depend on them, to check that the caller sees
+        // them.
         let mut reason = None;
         for handle in request.handles_mut() {
             let object = self.locate(*handle)?.object;

@@ -1,7 +1,8 @@
-//! The node's support for the daemon's fault plans.
+//! The node's support for the daemon's fault injection.
 //!
-//! Clients notify the daemon of the calls that a fault plan watches. The daemon needs the node to identify
-//! the user and the key of such a call, and to end a login.
+//! A *fault plan* selects PKCS#11 calls, for example by user or key, and makes them fail. Clients notify the
+//! daemon of the calls that a plan watches. The daemon needs the node to identify the user and the key of
+//! such a call, and to end a login.
 
 use strongroom_model::{AttributeType as A, Handle, KeyType, Result};
 use strongroom_wire::{CallNotification, Extras, Request, Response};
@@ -10,17 +11,20 @@ use super::connection::{Connection, NO_SESSION};
 use crate::access::Caller;
 
 impl Connection {
-    /// Returns the type and the size in bits of the key that a request uses. Returns `None` if the request
-    /// has no key, or if the client can't see the key.
+    /// Returns the type and the size in bits of the key that a request uses. Of several keys, this is the
+    /// wrapped key or the base key of a derivation. Returns `None` if the request has no key, or if the
+    /// client can't see the key.
+    ///
+    /// The request isn't modified: it's mutable only for `Request::handles_mut`.
     pub fn key_of(&self, request: &mut Request) -> Option<(KeyType, u64)> {
         let handle = **request.handles_mut().last()?;
         let object = self.caller(NO_SESSION, &Extras::default()).locate(handle).ok()?.object;
 
-        // The size of a secret key is in bytes.
+        // `size` is in bytes for a secret key, and must be converted.
         let strength = object.strength();
         let size = u64::from(strength.size);
-        let bits = if strength.key.is_secret() { size * 8 } else { size };
-        Some((strength.key, bits))
+        let bits = if strength.key_type.is_secret() { size * 8 } else { size };
+        Some((strength.key_type, bits))
     }
 
     /// Ends the client's login, as if the client had logged out on another connection. The client notices the

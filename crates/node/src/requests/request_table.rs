@@ -6,7 +6,7 @@
 use strongroom_model::{Algorithm, Mechanism, Role, UserName};
 use strongroom_wire::{ChallengeKind, Request};
 
-use crate::audit::{Entry, Opcode, Target, opcode};
+use crate::audit::{AuditRule, Opcode, Target, opcode};
 use crate::users::permissions::Permission;
 use crate::users::ticket::Principal;
 
@@ -15,10 +15,10 @@ use crate::users::ticket::Principal;
 pub(crate) struct RequestProperties {
     /// The permission that the caller needs.
     pub(crate) permission: Permission,
-    /// The part of the cluster's state that must not be stale on the node.
+    /// The part of the cluster's state that must be up to date on the node.
     pub(crate) state: RequiredState,
     /// How the audit log records the request, or `None` if the request isn't logged.
-    pub(crate) audit: Option<Entry>,
+    pub(crate) audit: Option<AuditRule>,
 }
 
 /// The part of the cluster's state that a request depends on.
@@ -29,20 +29,18 @@ pub(crate) enum RequiredState {
     /// The request depends on the login, and on the token objects that it names. A disconnected node can
     /// serve the request if it names only session objects.
     NamedObjects,
-    /// The request depends on users, on the policy, or on token objects that it doesn't name.
+    /// The request depends on users, on the cluster's settings, or on token objects that it doesn't name.
     WholeCluster,
 }
 
 impl RequestProperties {
-    /// Returns a request's row. Some permissions depend on whether the request concerns the `principal`'s own
-    /// user.
+    /// Returns a request's row. `principal` is the caller's login. It's needed because some requests require
+    /// another permission if they concern the caller's own user.
     #[expect(clippy::too_many_lines, reason = "a flat table, with one row for each kind of request")]
     #[rustfmt::skip]
     pub(crate) fn for_request(request: &Request, principal: Option<&Principal>) -> Self {
         use Permission as P;
         use RequiredState::{NamedObjects, Nothing, WholeCluster};
-
-        let is_own = |role, name| principal.is_some_and(|principal| principal.is_user(role, name));
 
         let (permission, state, audit) = match request {
             // The connection and its operations.
@@ -61,20 +59,20 @@ impl RequestProperties {
             Request::Login(login) | Request::LoginWithKey { login, .. } =>
                 (P::Authenticate, WholeCluster, log(opcode::LOGIN, Target::User(login.role, login.user.clone()))),
             Request::Confirm { .. } => (P::UseKeys, WholeCluster, log(opcode::LOGIN, Target::Caller)),
-            Request::Renew => (P::KeepLogin, WholeCluster, None),
-            Request::Logout => (P::KeepLogin, WholeCluster, log(opcode::LOGOUT, Target::Caller)),
+            Request::Renew => (P::ManageOwnLogin, WholeCluster, None),
+            Request::Logout => (P::ManageOwnLogin, WholeCluster, log(opcode::LOGOUT, Target::Caller)),
             Request::SetPin { login, .. } =>
                 (P::Authenticate, WholeCluster, log(opcode::CHANGE_PSWD, Target::User(login.role, login.user.clone()))),
             Request::ChangePassword(login) | Request::ChangePasswordAndDeregister(login) => match &login.user {
                 None => (P::ChangeOwnPassword, WholeCluster, log(opcode::CHANGE_PSWD, Target::Caller)),
                 Some(name) => {
-                    let permission = if is_own(login.role, name) { P::ChangeOwnPassword } else { P::ManageUsers };
+                    let permission = if is_own_user(principal, login.role, name) { P::ChangeOwnPassword } else { P::ManageUsers };
                     (permission, WholeCluster, log(opcode::CHANGE_PSWD, user(login.role, name)))
                 }
             },
 
-            // Users. For `C_InitPIN`, the log records `CHANGE_PSWD` instead of `CREATE_USER` if the user
-            // exists.
+            // Users. If `InitPin` finds that the default user exists, `AuditedRequest::new` replaces its
+            // opcode with `CHANGE_PSWD`.
             Request::ListUsers => (P::ReadClusterInfo, WholeCluster, None),
             Request::Activate { .. } => {
                 let admin = Target::User(Role::UnactivatedAdmin, Some(UserName::first_officer()));
@@ -96,17 +94,17 @@ impl RequestProperties {
             Request::InsertMaskedUser { role, user: name, .. } =>
                 (P::ManageUsers, WholeCluster, log(opcode::user_creation(*role), user(*role, name))),
 
-            // Users' own keys: second factors and approvers' keys.
+            // Users' own public keys, which verify second factors and approvals.
             Request::Challenge { kind: ChallengeKind::Login, .. } => (P::Authenticate, WholeCluster, None),
             Request::Challenge { kind: ChallengeKind::Registration, role, user } => {
-                let permission = if is_own(*role, user) { P::RegisterOwnKey } else { P::RegisterOthersKey };
+                let permission = if is_own_user(principal, *role, user) { P::RegisterOwnKey } else { P::RegisterOthersKey };
                 (permission, WholeCluster, None)
             }
             Request::RegisterQuorumKey(_) =>
                 (P::RegisterOwnKey, WholeCluster, log(opcode::REGISTER_APPROVER, Target::Caller)),
             Request::ChangeMfa { role, user: name, key } => {
                 let permission = match key {
-                    _ if is_own(*role, name) => P::RegisterOwnKey,
+                    _ if is_own_user(principal, *role, name) => P::RegisterOwnKey,
                     Some(_) => P::RegisterOthersKey,
                     None => P::ManageUsers,
                 };
@@ -128,7 +126,7 @@ impl RequestProperties {
                 (permission, WholeCluster, log(opcode::DELETE_TOKEN, Target::None))
             }
 
-            // Certificates of clients.
+            // Client certificates.
             Request::TrustAnchors => (P::ReadClusterInfo, WholeCluster, None),
             Request::MtlsEnforcement => (P::ReadMtlsEnforcement, WholeCluster, None),
             Request::RegisterTrustAnchor { .. } =>
@@ -191,9 +189,14 @@ impl RequestProperties {
     }
 }
 
+/// Returns whether the caller is logged in as the given user.
+fn is_own_user(principal: Option<&Principal>, role: Role, name: &UserName) -> bool {
+    principal.is_some_and(|principal| principal.is_user(role, name))
+}
+
 /// Returns the audit column of a request that is logged.
-fn log(opcode: Opcode, target: Target) -> Option<Entry> {
-    Some(Entry { opcode, target })
+fn log(opcode: Opcode, target: Target) -> Option<AuditRule> {
+    Some(AuditRule { opcode, target })
 }
 
 /// Returns the audit target of a request that names a user.
@@ -201,8 +204,9 @@ fn user(role: Role, name: &UserName) -> Target {
     Target::User(role, Some(name.clone()))
 }
 
-/// Returns whether a mechanism wraps with a secret key. The log records a secret wrapping key in a separate
-/// event, and a public wrapping key in a field of the request's event.
+/// Returns whether the log treats a mechanism as wrapping with a secret key, which it does for all but plain
+/// RSA. The log records a secret wrapping key in a separate event, and an RSA key in a field of the request's
+/// event.
 fn is_symmetric(mechanism: &Mechanism) -> bool {
     mechanism.kind.spec().is_none_or(|spec| {
         !matches!(spec.algorithm, Algorithm::RsaPkcs | Algorithm::RsaOaep | Algorithm::RsaX509)

@@ -1,5 +1,5 @@
-//! Decides which requests a node serves while it's disconnected from its cluster, and so may have missed
-//! changes (docs/reference/attacks.md, A34).
+//! Decides which requests a node serves while it's disconnected from its cluster. Such a node may have missed
+//! changes, so its state may be *stale* (docs/reference/attacks.md, A34).
 //!
 //! With the `standard` and `strict` profiles, the node rejects every request that depends on the cluster's
 //! state, before the request has any effect. The client can then retry on another node. Session objects stay
@@ -24,7 +24,8 @@ use crate::users::ticket::Principal;
 pub(crate) struct RequestStaleness {
     /// The profile and the options that apply to the request.
     pub(crate) profile_settings: ProfileSettings,
-    /// Whether a dry run has replaced `profile_settings` with those of the `cloudhsm` profile.
+    /// Whether the request is a dry run that has replaced `profile_settings` with those of the `cloudhsm`
+    /// profile.
     pub(crate) is_forecast: bool,
     /// Whether the node was connected to its cluster when the request arrived.
     connected: bool,
@@ -32,7 +33,8 @@ pub(crate) struct RequestStaleness {
     serves_cluster_state: bool,
     /// Whether the node has rejected the request without any effect, so that another node can execute it.
     redirected: Cell<bool>,
-    /// The latest revision that the response depends on.
+    /// The latest revision that the response depends on. The response is delayed until all nodes have this
+    /// revision.
     observed: Cell<Revision>,
 }
 
@@ -58,8 +60,8 @@ impl RequestStaleness {
             return Readiness::Disconnected;
         }
 
-        // A node that doesn't serve the cluster's state has redirected every request that depends on that
-        // state, so its remaining responses can't be stale.
+        // Only a disconnected node that still serves the cluster's state can give a stale response. Any other
+        // disconnected node has redirected all requests that depend on that state.
         if !self.connected && self.serves_cluster_state { Readiness::Stale } else { Readiness::Ready }
     }
 }
@@ -73,12 +75,12 @@ impl Caller<'_> {
     /// `CKR_DEVICE_ERROR` on a disconnected node. The reply then reports [`Readiness::Disconnected`].
     pub(crate) fn require_cluster_state(&self) -> Result<()> {
         self.staleness.observe(Revision::MAX);
-        self.require_single_records()
+        self.require_individual_records()
     }
 
     /// Like [`Self::require_cluster_state`], but for a request that depends only on individual records. The
     /// handler must pass the versions of those records to [`RequestStaleness::observe`].
-    pub(crate) fn require_single_records(&self) -> Result<()> {
+    pub(crate) fn require_individual_records(&self) -> Result<()> {
         if self.staleness.serves_cluster_state {
             return Ok(());
         }
@@ -87,14 +89,17 @@ impl Caller<'_> {
         Err(self.node.disconnected_error("serves only session objects"))
     }
 
-    /// Checks that the node has all logouts of the caller's process group, including the logouts that didn't
-    /// wait for this machine.
+    /// Checks that the node has received all logouts of the caller's process group. In a cluster on several
+    /// machines, a logout waits only for some machines, so this node may have to catch up first.
+    ///
+    /// The `cloudhsm` profile tolerates stale state, so with it the check always passes.
     ///
     /// # Errors
     ///
     /// `CKR_DEVICE_ERROR` if the node may have missed a logout. The reply then reports
     /// [`Readiness::Disconnected`].
     pub(crate) fn require_logouts(&self) -> Result<()> {
+        // Authorizing a ticket from an unknown machine makes the node catch up with all earlier logouts.
         let origin = TicketOrigin { process_group: self.hello.process_group, machine: None };
         let has_logouts = self.staleness.connected
             && self.node.cluster_handle.authorize_ticket(&origin, &mut TicketAuthorization::default());
@@ -126,9 +131,9 @@ impl Caller<'_> {
 }
 
 impl Node {
-    /// For a login that looks invalid on this node, returns an error that explains why the login may still be
-    /// valid. For example, the node may have missed the user's new password. Returns `None` if the login has
-    /// certainly ended.
+    /// Call this method for a login that looks invalid on this node. Returns an error if the login may still
+    /// be valid, for example because the node has missed the user's new password. Returns `None` if the login
+    /// has certainly ended.
     pub(crate) fn unverifiable_login_error(&self, principal: &Principal, connected: bool) -> Option<Error> {
         if !connected {
             return Some(self.disconnected_error("can't check the login"));
@@ -138,6 +143,7 @@ impl Node {
         self.cluster_handle.check_not_stale(&[RecordKey::User(role, name)]).err()
     }
 
+    /// In the message, `consequence` follows "the node is disconnected from its cluster and".
     fn disconnected_error(&self, consequence: &str) -> Error {
         let node = self.id.0;
         let message = format!(

@@ -1,4 +1,8 @@
 //! Applies the attribute rules to the template for a new object.
+//!
+//! The [`Subject`] is the kind of object, together with the caller's role and the profile. The [`Origin`] is
+//! the PKCS#11 function that creates the object. For each attribute, they select a [`Cell`]: the rule for the
+//! template, and the default value.
 
 use strongroom_model::{
     AttributeType as A, Attributes, Error, KeyType, ObjectClass, Profile, Quirk, Result, ReturnCode, Value,
@@ -20,7 +24,7 @@ use crate::users::permissions::Permission;
 ///
 /// `CKR_TEMPLATE_INCOMPLETE`, `CKR_TEMPLATE_INCONSISTENT`, `CKR_ATTRIBUTE_READ_ONLY` or
 /// `CKR_ATTRIBUTE_VALUE_INVALID`, depending on the rule that the template breaks.
-pub(crate) fn build(
+pub(crate) fn build_attributes(
     subject: Subject,
     origin: Origin,
     template: &Attributes,
@@ -35,7 +39,7 @@ pub(crate) fn build(
     check_private(subject, &attributes)?;
     check_always_authenticate(&attributes)?;
     if subject.profile_settings.is_strict() {
-        strict::check(origin, &attributes)?;
+        strict::check_new_object(origin, &attributes)?;
     }
     Ok(attributes)
 }
@@ -44,9 +48,9 @@ pub(crate) fn build(
 ///
 /// # Errors
 ///
-/// Returns the same codes as [`build`].
+/// Returns the same codes as [`build_attributes`].
 pub(crate) fn check_template(subject: Subject, origin: Origin, template: &Attributes) -> Result<()> {
-    let Subject { profile_settings, class, key, .. } = subject;
+    let Subject { profile_settings, class, key_type, .. } = subject;
 
     for (attribute, value) in template.iter() {
         if !cloudhsm_restrictions::is_ignored(profile_settings, class, attribute, value) {
@@ -55,7 +59,7 @@ pub(crate) fn check_template(subject: Subject, origin: Origin, template: &Attrib
     }
     cloudhsm_restrictions::check_label(profile_settings, template)?;
 
-    for (attribute, cell) in cells(profile_settings, class, key, origin) {
+    for (attribute, cell) in cells(profile_settings, class, key_type, origin) {
         if cell.supply == Supply::Must && !template.contains(attribute) {
             return Err(missing_attribute(attribute));
         }
@@ -63,24 +67,25 @@ pub(crate) fn check_template(subject: Subject, origin: Origin, template: &Attrib
 
     match class {
         ObjectClass::Certificate if subject.is_softhsm && softhsm::accepts_certificate(template) => Ok(()),
-        ObjectClass::Certificate => certificates::check(template),
+        ObjectClass::Certificate => certificates::check_certificate(template),
         ObjectClass::Trust => certificates::check_trust(template),
         _ => Ok(()),
     }
 }
 
-/// Checks that the profile supports creating the subject's kind of object.
+/// Checks that the profile supports creating the subject's kind of object. An unsupported object is reported
+/// with the name of the quirk, or optional CloudHSM rule, that forbids it.
 ///
 /// # Errors
 ///
 /// `CKR_ATTRIBUTE_VALUE_INVALID`, or the code of AWS's library if the cluster imitates that library's codes.
 pub(crate) fn check_supported(subject: Subject) -> Result<()> {
-    let Subject { profile_settings, class, key, .. } = subject;
-    if exists(profile_settings, class, key) {
-        return cloudhsm_restrictions::check_import(profile_settings, key);
+    let Subject { profile_settings, class, key_type, .. } = subject;
+    if exists(profile_settings, class, key_type) {
+        return cloudhsm_restrictions::check_import(profile_settings, key_type);
     }
 
-    // PKCS#11 3.2 section 4.1.1 has the return code for an object that the token can't create.
+    // PKCS#11 3.2 section 4.1.1 prescribes this code for an object that the token can't create.
     let code = ReturnCode::ATTRIBUTE_VALUE_INVALID;
     if class.is_built_in() {
         return Err(Error::new(
@@ -103,16 +108,16 @@ pub(crate) fn check_supported(subject: Subject) -> Result<()> {
 
 /// Checks that a template for a new object may have an attribute with this value.
 fn check_attribute(subject: Subject, origin: Origin, attribute: A, value: &Value) -> Result<()> {
-    let cell = cell(subject.profile_settings, attribute, subject.class, subject.key, origin)
+    let cell = cell(subject.profile_settings, attribute, subject.class, subject.key_type, origin)
         .ok_or_else(|| no_such_attribute(attribute, subject))?;
 
     match cell.supply {
         Supply::Must | Supply::May => check_value(subject, attribute, value),
         Supply::Same => check_shape(attribute, value),
         Supply::Default if cell.is_default(value) => Ok(()),
-        Supply::Default => Err(not_default(subject, origin, attribute, cell)),
+        Supply::Default => Err(non_default_value(subject, origin, attribute, cell)),
         Supply::Never => Err(read_only(attribute, "is set by the token: leave it out")),
-        Supply::Unsupported => Err(unsupported(attribute, subject)),
+        Supply::Unsupported => Err(unsupported_attribute(attribute, subject)),
     }
 }
 
@@ -120,8 +125,8 @@ fn check_attribute(subject: Subject, origin: Origin, attribute: A, value: &Value
 fn check_value(subject: Subject, attribute: A, value: &Value) -> Result<()> {
     check_shape(attribute, value)?;
 
-    // An officer can create trusted certificates (PKCS#11 3.2 section 4.6.2), and in SoftHSM also trusted
-    // keys.
+    // A new object can be trusted only if an officer creates it, and only if it's a certificate (PKCS#11 3.2
+    // section 4.6.2). SoftHSM also allows this for keys.
     let may_create_trusted = (subject.class == ObjectClass::Certificate || subject.is_softhsm)
         && subject.may(Permission::MarkTrusted);
     if attribute == A::TRUSTED && *value == Value::Bool(true) && !may_create_trusted {
@@ -149,12 +154,13 @@ fn check_matches_material(
     material: &Attributes,
 ) -> Result<()> {
     for (attribute, value) in template.iter() {
-        // SoftHSM stores the template's `CKA_PUBLIC_KEY_INFO` without checking it.
+        // An empty value is always accepted. So is any `CKA_PUBLIC_KEY_INFO` in SoftHSM mode, which stores
+        // the template's value as it is.
         if is_empty(value) || (subject.is_softhsm && attribute == A::PUBLIC_KEY_INFO) {
             continue;
         }
 
-        let must_match = cell(subject.profile_settings, attribute, subject.class, subject.key, origin)
+        let must_match = cell(subject.profile_settings, attribute, subject.class, subject.key_type, origin)
             .is_some_and(|cell| cell.supply == Supply::Same);
         if must_match && material.get(attribute).is_some_and(|actual| actual != value) {
             return Err(invalid_value(attribute, "doesn't match the rest of the object: leave it out"));
@@ -171,7 +177,7 @@ fn fill_defaults(
     template: &Attributes,
     material: &Attributes,
 ) -> Attributes {
-    let cells = cells(subject.profile_settings, subject.class, subject.key, origin);
+    let cells = cells(subject.profile_settings, subject.class, subject.key_type, origin);
 
     let mut attributes = Attributes::with_capacity(cells.len());
     for (attribute, cell) in cells {
@@ -195,11 +201,11 @@ fn default_value(subject: Subject, template: &Attributes, attribute: A, cell: Ce
     cell.default_value()
 }
 
-/// Returns whether an object is public by default because an unauthenticated client creates it as a session
-/// object.
+/// Returns whether `CKA_PRIVATE` defaults to false. With the `standard` profile, it does for a session object
+/// that an unauthenticated client creates.
 ///
-/// The `standard` profile has this rule for OpenSSL's providers, which store each key that a program loads as
-/// a session object, before any login.
+/// OpenSSL's providers need this rule. They store each key that a program loads as a session object, before
+/// any login, and an unauthenticated client can't create private objects.
 fn is_public_by_default(subject: Subject, template: &Attributes) -> bool {
     subject.profile_settings.profile == Profile::Standard
         && subject.role.is_none()
@@ -213,7 +219,7 @@ fn is_public_by_default(subject: Subject, template: &Attributes) -> bool {
 fn encode_for_profile(subject: Subject, attribute: A, value: Value) -> Value {
     let has_raw_point = subject.profile_settings.profile == Profile::Standard
         && !subject.is_softhsm
-        && matches!(subject.key, Some(KeyType::EcEdwards | KeyType::EcMontgomery));
+        && matches!(subject.key_type, Some(KeyType::EcEdwards | KeyType::EcMontgomery));
 
     match value {
         Value::Bytes(point) if has_raw_point && attribute == A::EC_POINT => {
@@ -231,10 +237,10 @@ fn normalize(
     template: &Attributes,
     attributes: &mut Attributes,
 ) -> Result<()> {
-    let Subject { profile_settings, class, key, .. } = subject;
+    let Subject { profile_settings, class, key_type, .. } = subject;
 
     cloudhsm_restrictions::replace_check_value(profile_settings, attributes);
-    if has_private_point(profile_settings, class, key) {
+    if has_private_point(profile_settings, class, key_type) {
         cloudhsm_restrictions::add_point(attributes)?;
     }
 
@@ -244,10 +250,10 @@ fn normalize(
         attributes.set(A::CHECK_VALUE, Vec::new());
     }
     if subject.is_softhsm {
-        softhsm::adjust(subject, origin, template, attributes);
+        softhsm::adjust_computed_attributes(subject, origin, template, attributes);
     }
 
-    // An empty list of mechanisms restricts nothing, so it's equivalent to a missing list.
+    // An empty list of mechanisms restricts nothing, just like a missing list, so it isn't stored.
     if attributes.get(A::ALLOWED_MECHANISMS) == Some(&Value::Mechanisms(Vec::new())) {
         attributes.remove(A::ALLOWED_MECHANISMS);
     }
@@ -285,7 +291,7 @@ pub(super) fn is_empty(value: &Value) -> bool {
 }
 
 /// Returns the error for an attribute that AWS's tables don't allow in a template.
-fn unsupported(attribute: A, subject: Subject) -> Error {
+fn unsupported_attribute(attribute: A, subject: Subject) -> Error {
     let profile = subject.profile_settings.profile;
     let kind = subject.describe();
     let message = format!("the profile {profile} doesn't allow {attribute} in a template for a {kind}");
@@ -294,9 +300,9 @@ fn unsupported(attribute: A, subject: Subject) -> Error {
     subject.profile_settings.recode(error, ReturnCode::ATTRIBUTE_TYPE_INVALID)
 }
 
-/// Returns the error for an attribute that must have its default value. The message names the responsible
-/// quirk.
-fn not_default(subject: Subject, origin: Origin, attribute: A, cell: Cell) -> Error {
+/// Returns the error for an attribute that must have its default value, but has another one. The message
+/// names the quirk that the user can turn off to allow the value.
+fn non_default_value(subject: Subject, origin: Origin, attribute: A, cell: Cell) -> Error {
     let quirk = match quirk_forcing_default(subject.profile_settings, attribute, subject.class, origin) {
         Some(quirk) => quirk,
         None if attribute == A::SENSITIVE => Quirk::SensitiveKeys,

@@ -1,5 +1,8 @@
-//! Applies a profile to the attribute table. The table has the rules of the `standard` profile, which the
-//! other profiles tighten or replace.
+//! Applies a profile to the attribute table. The table has the rules of the `standard` profile. The `strict`
+//! profile tightens them, and the `cloudhsm` profile replaces most rules for keys with AWS's attribute
+//! tables.
+//!
+//! A [`Quirk`] is one behavior of CloudHSM that can be turned on or off. "Vendor" in a name refers to AWS.
 
 use strongroom_model::{
     AttributeType, HsmType, KeyType, Library, ObjectClass, Profile, ProfileSettings, Quirk, Value,
@@ -10,8 +13,8 @@ use super::strict;
 use super::subject::Origin;
 use super::table::{Fallback, Mutability, Rule, Supply, rule, rules, supports_usage};
 
-/// The effective rule for one attribute of a new object, given the profile, the object's class and key type,
-/// and the function that creates the object.
+/// One cell of the attribute table after a profile is applied: the effective rule for one attribute of a new
+/// object. It depends on the object's class and key type, and on the function that creates the object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cell {
     /// Whether the template must, may or must not have the attribute.
@@ -25,6 +28,7 @@ impl Cell {
     pub(super) fn default_value(self) -> Option<Value> {
         match self.fallback {
             Fallback::Absent => None,
+            // `profile_default` has already resolved `IfSupported` in all cells that this module creates.
             Fallback::False | Fallback::IfSupported => Some(Value::Bool(false)),
             Fallback::True => Some(Value::Bool(true)),
             Fallback::Empty => Some(Value::from(Vec::new())),
@@ -47,21 +51,22 @@ pub fn cell(
     profile_settings: ProfileSettings,
     attribute: AttributeType,
     class: ObjectClass,
-    key: Option<KeyType>,
+    key_type: Option<KeyType>,
     origin: Origin,
 ) -> Option<Cell> {
-    rule(attribute, class, key).map(|rule| apply_profile(profile_settings, rule, class, key, origin))
+    rule(attribute, class, key_type)
+        .map(|rule| apply_profile(profile_settings, rule, class, key_type, origin))
 }
 
 /// Returns all attributes of objects of a class and key type, with their cells.
 pub(super) fn cells(
     profile_settings: ProfileSettings,
     class: ObjectClass,
-    key: Option<KeyType>,
+    key_type: Option<KeyType>,
     origin: Origin,
 ) -> impl ExactSizeIterator<Item = (AttributeType, Cell)> {
-    rules(class, key)
-        .map(move |rule| (rule.attribute, apply_profile(profile_settings, rule, class, key, origin)))
+    rules(class, key_type)
+        .map(move |rule| (rule.attribute, apply_profile(profile_settings, rule, class, key_type, origin)))
 }
 
 /// Returns how `C_SetAttributeValue` can change an attribute, or `None` if the object doesn't have the
@@ -70,10 +75,10 @@ pub fn mutability(
     profile_settings: ProfileSettings,
     attribute: AttributeType,
     class: ObjectClass,
-    key: Option<KeyType>,
+    key_type: Option<KeyType>,
 ) -> Option<Mutability> {
-    let rule = rule(attribute, class, key)?;
-    if vendor_key_type(profile_settings, key).is_some() {
+    let rule = rule(attribute, class, key_type)?;
+    if vendor_key_type(profile_settings, key_type).is_some() {
         return Some(cloudhsm_attributes::mutability(attribute, class, profile_settings.cloudhsm_options));
     }
     Some(restrict_usages(profile_settings, attribute, rule.set))
@@ -85,9 +90,9 @@ pub fn copy_mutability(
     profile_settings: ProfileSettings,
     attribute: AttributeType,
     class: ObjectClass,
-    key: Option<KeyType>,
+    key_type: Option<KeyType>,
 ) -> Option<Mutability> {
-    rule(attribute, class, key).map(|rule| restrict_usages(profile_settings, attribute, rule.copy))
+    rule(attribute, class, key_type).map(|rule| restrict_usages(profile_settings, attribute, rule.copy))
 }
 
 /// Returns whether `C_GetAttributeValue` knows an attribute for objects of a class and key type. Key material
@@ -96,20 +101,20 @@ pub fn is_readable(
     profile_settings: ProfileSettings,
     attribute: AttributeType,
     class: ObjectClass,
-    key: Option<KeyType>,
+    key_type: Option<KeyType>,
 ) -> bool {
-    if attribute == AttributeType::EC_POINT && has_private_point(profile_settings, class, key) {
+    if attribute == AttributeType::EC_POINT && has_private_point(profile_settings, class, key_type) {
         return true;
     }
 
-    match vendor_key_type(profile_settings, key) {
-        Some(key) => cloudhsm_attributes::is_readable(attribute, class, key),
-        None => rule(attribute, class, key).is_some(),
+    match vendor_key_type(profile_settings, key_type) {
+        Some(key_type) => cloudhsm_attributes::is_readable(attribute, class, key_type),
+        None => rule(attribute, class, key_type).is_some(),
     }
 }
 
 /// Returns whether a profile lets clients create objects of a class and key type.
-pub fn exists(profile_settings: ProfileSettings, class: ObjectClass, key: Option<KeyType>) -> bool {
+pub fn exists(profile_settings: ProfileSettings, class: ObjectClass, key_type: Option<KeyType>) -> bool {
     if class.is_built_in() {
         return false;
     }
@@ -123,24 +128,25 @@ pub fn exists(profile_settings: ProfileSettings, class: ObjectClass, key: Option
             || (is_hsm2m && profile_settings.library == Library::Pkcs11WithCertificates);
     }
 
-    match key {
+    match key_type {
+        // Only the JCE provider can import or unwrap ML-DSA keys. Generating a pair skips this check.
         Some(KeyType::MlDsa) => is_hsm2m && profile_settings.library == Library::Jce,
-        Some(key) => cloudhsm_attributes::has_keys(class, key),
+        Some(key_type) => cloudhsm_attributes::supports_key(class, key_type),
         None => false,
     }
 }
 
-/// Returns whether unwrapped and decapsulated keys are extractable by default (PKCS#11 3.2 section 5.18).
+/// Returns whether unwrapped and decapsulated keys are extractable by default, as PKCS#11 3.2 section 5.18
+/// specifies.
 ///
-/// Extracting such a key reveals nothing new, because the client could also have the key elsewhere. Still,
-/// only the `standard` profile has this rule. With the `strict` profile, such keys aren't extractable by
-/// default.
+/// The `standard` profile follows this rule, because such a key came from outside and may exist there anyway.
+/// The `strict` profile doesn't, and the `cloudhsm` profile has AWS's own defaults.
 pub(crate) fn is_extractable_by_default(profile_settings: ProfileSettings) -> bool {
     profile_settings.profile == Profile::Standard
 }
 
-/// Returns the quirk that forces an attribute to have its default value, although AWS's tables allow any
-/// value.
+/// Returns the enabled quirk that forces an attribute to have its default value, although AWS's tables allow
+/// any value. Returns `None` if there's no such quirk.
 pub(super) fn quirk_forcing_default(
     profile_settings: ProfileSettings,
     attribute: AttributeType,
@@ -156,7 +162,7 @@ pub(super) fn quirk_forcing_default(
         }
         _ => return None,
     };
-    profile_settings.has(quirk).then_some(quirk)
+    if profile_settings.has(quirk) { Some(quirk) } else { None }
 }
 
 /// Returns whether objects of a class and key type are private keys that also store their public key's
@@ -164,10 +170,10 @@ pub(super) fn quirk_forcing_default(
 pub(super) fn has_private_point(
     profile_settings: ProfileSettings,
     class: ObjectClass,
-    key: Option<KeyType>,
+    key_type: Option<KeyType>,
 ) -> bool {
     class == ObjectClass::PrivateKey
-        && matches!(key, Some(KeyType::Ec | KeyType::EcEdwards))
+        && matches!(key_type, Some(KeyType::Ec | KeyType::EcEdwards))
         && profile_settings.has(Quirk::ExtraAttributes)
 }
 
@@ -176,20 +182,22 @@ fn apply_profile(
     profile_settings: ProfileSettings,
     rule: &Rule,
     class: ObjectClass,
-    key: Option<KeyType>,
+    key_type: Option<KeyType>,
     origin: Origin,
 ) -> Cell {
     let attribute = rule.attribute;
-    let base =
-        Cell { supply: rule.supply(origin), fallback: profile_default(profile_settings, rule, key, origin) };
+    let standard = Cell {
+        supply: rule.supply(origin),
+        fallback: profile_default(profile_settings, rule, key_type, origin),
+    };
 
     if class == ObjectClass::Certificate && profile_settings.has(Quirk::VendorTemplates) {
         let fixed = cloudhsm_attributes::fixed_in_certificates(attribute);
-        return fixed.map_or(base, |fallback| Cell { supply: Supply::Default, fallback });
+        return fixed.map_or(standard, |fallback| Cell { supply: Supply::Default, fallback });
     }
 
-    let Some(key) = vendor_key_type(profile_settings, key) else { return base };
-    let supply = match cloudhsm_attributes::letter(attribute, class, key, origin) {
+    let Some(key_type) = vendor_key_type(profile_settings, key_type) else { return standard };
+    let supply = match cloudhsm_attributes::letter(attribute, class, key_type, origin) {
         Letter::Unsupported => Supply::Unsupported,
         Letter::ReadOnly => Supply::Never,
         _ if quirk_forcing_default(profile_settings, attribute, class, origin).is_some() => Supply::Default,
@@ -200,14 +208,14 @@ fn apply_profile(
         }
         Letter::OnlyDefault => Supply::Default,
         Letter::Mandatory => Supply::Must,
-        // CloudHSM accepts an attribute that follows from the other attributes, but its value must still
-        // match.
-        Letter::Settable if base.supply == Supply::Same => Supply::Same,
+        // AWS's tables let the template have this attribute, but the token computes its value, such as the
+        // `CKA_CLASS` of a generated key. The template is therefore accepted only if it has the same value.
+        Letter::Settable if standard.supply == Supply::Same => Supply::Same,
         Letter::Settable => Supply::May,
-        Letter::Unspecified => base.supply,
+        Letter::Unspecified => standard.supply,
     };
 
-    let fallback = cloudhsm_attributes::fallback(attribute, class, origin).unwrap_or(base.fallback);
+    let fallback = cloudhsm_attributes::fallback(attribute, class, origin).unwrap_or(standard.fallback);
     Cell { supply, fallback }
 }
 
@@ -218,7 +226,7 @@ fn apply_profile(
 fn profile_default(
     profile_settings: ProfileSettings,
     rule: &Rule,
-    key: Option<KeyType>,
+    key_type: Option<KeyType>,
     origin: Origin,
 ) -> Fallback {
     let is_standard = profile_settings.profile == Profile::Standard;
@@ -231,15 +239,15 @@ fn profile_default(
         }
         AttributeType::SENSITIVE if !is_standard => Fallback::True,
         usage if rule.fallback == Fallback::IfSupported => {
-            let is_enabled = is_standard && key.is_some_and(|key| supports_usage(usage, key));
+            let is_enabled = is_standard && key_type.is_some_and(|key_type| supports_usage(usage, key_type));
             if is_enabled { Fallback::True } else { Fallback::False }
         }
         _ => rule.fallback,
     }
 }
 
-/// Returns whether `CKA_SENSITIVE` must be true where AWS's tables accept only that default. Keys that the
-/// JCE provider derives are exempt, because the provider reads the secret of a key agreement.
+/// Returns whether `CKA_SENSITIVE` must be true in the cases where AWS's tables allow only this default. Keys
+/// that the JCE provider derives are exempt, because the provider must read the secret of a key agreement.
 fn must_be_sensitive(profile_settings: ProfileSettings, origin: Origin) -> bool {
     let is_jce_derivation = origin == Origin::Derive && profile_settings.library == Library::Jce;
     profile_settings.has(Quirk::SensitiveKeys) && !is_jce_derivation
@@ -254,9 +262,10 @@ fn restrict_usages(
     if profile_settings.is_strict() && strict::is_usage(attribute) { Mutability::Down } else { mutability }
 }
 
-/// Returns `key` if AWS's attribute tables apply to keys of that type. They don't apply to the JCE provider's
-/// ML-DSA keys, because the provider reads more attributes of those keys than the tables allow.
-fn vendor_key_type(profile_settings: ProfileSettings, key: Option<KeyType>) -> Option<KeyType> {
-    let is_exempt = key == Some(KeyType::MlDsa) && profile_settings.library == Library::Jce;
-    if profile_settings.has(Quirk::VendorTemplates) && !is_exempt { key } else { None }
+/// Returns `key_type` if AWS's attribute tables apply to keys of that type, and `None` if the standard table
+/// applies. The JCE provider's ML-DSA keys are exempt, because the provider reads more of their attributes
+/// than AWS's tables allow.
+fn vendor_key_type(profile_settings: ProfileSettings, key_type: Option<KeyType>) -> Option<KeyType> {
+    let is_exempt = key_type == Some(KeyType::MlDsa) && profile_settings.library == Library::Jce;
+    if profile_settings.has(Quirk::VendorTemplates) && !is_exempt { key_type } else { None }
 }

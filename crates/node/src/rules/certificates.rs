@@ -4,11 +4,16 @@ use strongroom_model::{AttributeType as A, Attributes, Error, Result, ReturnCode
 
 use super::errors::missing_attribute;
 
-/// The attributes that depend on the type of a certificate. All certificates have the attributes that aren't
-/// listed.
+/// The columns of [`ATTRIBUTES_BY_TYPE`].
+const X509_COLUMN: usize = 0;
+const X509_ATTRIBUTE_COLUMN: usize = 1;
+const WTLS_COLUMN: usize = 2;
+
+/// The attributes that depend on the type of a certificate. The other attributes of certificates apply to all
+/// types.
 ///
-/// Each row has three letters: for X.509 public-key, X.509 attribute, and WTLS certificates. `M` means that
-/// the template must have the attribute, `Y` that it may, and `N` that it must not.
+/// Each row has one letter for each type: X.509 public-key, X.509 attribute, and WTLS certificates. `M` means
+/// that the template must have the attribute, `Y` that it may, and `N` that it must not.
 #[rustfmt::skip]
 static ATTRIBUTES_BY_TYPE: &[(A, &[u8; 3])] = &[
     (A::SUBJECT,                    b"MNM"),
@@ -42,7 +47,7 @@ const TRUST_ATTRIBUTES: [A; 7] = [
 ///
 /// `CKR_ATTRIBUTE_VALUE_INVALID` for an unknown type, `CKR_TEMPLATE_INCONSISTENT` for an attribute of another
 /// type, and `CKR_TEMPLATE_INCOMPLETE` for a missing attribute.
-pub(super) fn check(template: &Attributes) -> Result<()> {
+pub(super) fn check_certificate(template: &Attributes) -> Result<()> {
     let column = type_column(template)?;
     for (attribute, letters) in ATTRIBUTES_BY_TYPE {
         let is_present = template.contains(*attribute);
@@ -73,10 +78,12 @@ pub(super) fn check(template: &Attributes) -> Result<()> {
     Ok(())
 }
 
-/// Removes the default attributes that belong only to other types of certificates.
+/// Removes the attributes that belong only to other types of certificates. Filling in the defaults has added
+/// them.
 pub(super) fn remove_inapplicable(attributes: &mut Attributes) {
-    // The only type without a column is SoftHSM's type for OpenPGP, which has the attributes of X.509.
-    let column = type_column(attributes).unwrap_or(0);
+    // The only type that gets here without a column is SoftHSM's type for OpenPGP. It has the attributes of
+    // X.509.
+    let column = type_column(attributes).unwrap_or(X509_COLUMN);
     for (attribute, _) in ATTRIBUTES_BY_TYPE.iter().filter(|(_, letters)| letters[column] == b'N') {
         attributes.remove(*attribute);
     }
@@ -93,6 +100,7 @@ pub(super) fn check_trust(template: &Attributes) -> Result<()> {
     let mut grants_trust = false;
     for attribute in TRUST_ATTRIBUTES {
         let Some(level) = template.ulong(attribute) else { continue };
+        // This level has the highest number that PKCS#11 defines.
         if level > ck::CKT_TRUST_MUST_VERIFY_TRUST {
             let message = format!("{attribute} can't have the value {level}");
             return Err(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message));
@@ -115,9 +123,9 @@ pub(super) fn check_trust(template: &Attributes) -> Result<()> {
 fn type_column(template: &Attributes) -> Result<usize> {
     match template.ulong(A::CERTIFICATE_TYPE) {
         None => Err(missing_attribute(A::CERTIFICATE_TYPE)),
-        Some(ck::CKC_X_509) => Ok(0),
-        Some(ck::CKC_X_509_ATTR_CERT) => Ok(1),
-        Some(ck::CKC_WTLS) => Ok(2),
+        Some(ck::CKC_X_509) => Ok(X509_COLUMN),
+        Some(ck::CKC_X_509_ATTR_CERT) => Ok(X509_ATTRIBUTE_COLUMN),
+        Some(ck::CKC_WTLS) => Ok(WTLS_COLUMN),
         Some(unknown) => {
             let message = format!("there are no certificates of type {unknown:#x}");
             Err(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message))

@@ -1,4 +1,5 @@
-//! Applies the attribute rules to changes and copies of existing objects.
+//! Applies the attribute rules to changes and copies of existing objects. The [`Subject`] selects the rules:
+//! it's the kind of object, together with the caller's role and the profile.
 
 use strongroom_model::{
     AttributeType as A, Attributes, Error, ObjectClass, Quirk, Result, ReturnCode, Value,
@@ -11,6 +12,9 @@ use super::subject::Subject;
 use super::table::Mutability;
 use super::{certificates, cloudhsm_restrictions, softhsm, strict};
 use crate::users::permissions::Permission;
+
+/// The reason that follows the name of a fixed attribute in an error message.
+const CANNOT_CHANGE: &str = "can't be changed";
 
 /// What happens to an attribute for which a template has an acceptable new value.
 enum Effect {
@@ -26,7 +30,11 @@ enum Effect {
 ///
 /// `CKR_ACTION_PROHIBITED` if the object isn't modifiable. `CKR_ATTRIBUTE_READ_ONLY`,
 /// `CKR_ATTRIBUTE_VALUE_INVALID` or `CKR_TEMPLATE_INCONSISTENT` if the template breaks a rule.
-pub(crate) fn change(subject: Subject, old: &Attributes, template: &Attributes) -> Result<Attributes> {
+pub(crate) fn changed_attributes(
+    subject: Subject,
+    old: &Attributes,
+    template: &Attributes,
+) -> Result<Attributes> {
     check_modifiable(old)?;
 
     let is_trusted_certificate =
@@ -39,7 +47,7 @@ pub(crate) fn change(subject: Subject, old: &Attributes, template: &Attributes) 
     }
 
     apply_template(subject, old, template, |attribute| {
-        mutability(subject.profile_settings, attribute, subject.class, subject.key)
+        mutability(subject.profile_settings, attribute, subject.class, subject.key_type)
     })
 }
 
@@ -48,7 +56,7 @@ pub(crate) fn change(subject: Subject, old: &Attributes, template: &Attributes) 
 /// # Errors
 ///
 /// `CKR_ACTION_PROHIBITED` if the object isn't modifiable.
-pub(crate) fn persist(subject: Subject, old: &Attributes) -> Result<Attributes> {
+pub(crate) fn persisted_attributes(subject: Subject, old: &Attributes) -> Result<Attributes> {
     check_modifiable(old)?;
     let new = old.clone().with(A::TOKEN, true);
     check_private(subject, &new)?;
@@ -59,9 +67,13 @@ pub(crate) fn persist(subject: Subject, old: &Attributes) -> Result<Attributes> 
 ///
 /// # Errors
 ///
-/// `CKR_ACTION_PROHIBITED` if the object isn't copyable, and the codes of [`change`] if the template breaks a
-/// rule.
-pub(crate) fn copy(subject: Subject, old: &Attributes, template: &Attributes) -> Result<Attributes> {
+/// `CKR_ACTION_PROHIBITED` if the object isn't copyable, and the codes of [`changed_attributes`] if the
+/// template breaks a rule.
+pub(crate) fn copied_attributes(
+    subject: Subject,
+    old: &Attributes,
+    template: &Attributes,
+) -> Result<Attributes> {
     if old.bool(A::COPYABLE) == Some(false) {
         return Err(Error::new(
             ReturnCode::ACTION_PROHIBITED,
@@ -70,7 +82,7 @@ pub(crate) fn copy(subject: Subject, old: &Attributes, template: &Attributes) ->
     }
 
     apply_template(subject, old, template, |attribute| {
-        copy_mutability(subject.profile_settings, attribute, subject.class, subject.key)
+        copy_mutability(subject.profile_settings, attribute, subject.class, subject.key_type)
     })
 }
 
@@ -92,7 +104,8 @@ fn apply_template(
     template: &Attributes,
     mutability_of: impl Fn(A) -> Option<Mutability>,
 ) -> Result<Attributes> {
-    // An officer can change only `CKA_TRUSTED`, except that SoftHSM lets every session change public objects.
+    // An officer can change only `CKA_TRUSTED`. The exception is a public object in SoftHSM mode, which every
+    // session can change.
     let is_public_in_softhsm = subject.is_softhsm && old.bool(A::PRIVATE) == Some(false);
     let can_only_mark_trusted = subject.may(Permission::MarkTrusted) && !is_public_in_softhsm;
 
@@ -107,6 +120,8 @@ fn apply_template(
         if subject.is_softhsm {
             mutability = softhsm::mutability(attribute, subject.class, mutability);
         }
+
+        // Repeating the current value is allowed even for an attribute that can't change.
         if old.get(attribute) == Some(value) {
             continue;
         }
@@ -117,6 +132,8 @@ fn apply_template(
         }
     }
 
+    // Only crypto users can have private objects, but an officer must be able to mark such an object as
+    // trusted. The check is therefore skipped for an officer.
     if !can_only_mark_trusted {
         check_private(subject, &new)?;
     }
@@ -126,7 +143,7 @@ fn apply_template(
     Ok(new)
 }
 
-/// Checks that the caller may replace an attribute's value with the different `value`.
+/// Checks that the caller may change an attribute to `value`, which differs from the current value.
 fn check_new_value(
     subject: Subject,
     attribute: A,
@@ -146,26 +163,29 @@ fn check_new_value(
     Err(forbidden_change(attribute, value, reason))
 }
 
-/// Checks a different `value` for an attribute that can't change. PKCS#11 has exceptions for attributes that
-/// are computed from a key (PKCS#11 3.2 sections 4.10 and 4.11), but AWS's tables have none.
+/// Checks a new `value` for an attribute that can't change. This normally fails, but PKCS#11 accepts an empty
+/// value for the attributes that are computed from a key (PKCS#11 3.2 sections 4.10 and 4.11).
 fn check_fixed_attribute(subject: Subject, attribute: A, value: &Value) -> Result<Effect> {
-    if !subject.profile_settings.has(Quirk::VendorTemplates) {
-        // An empty check value deletes the stored check value.
-        if attribute == A::CHECK_VALUE && is_empty(value) {
-            return Ok(Effect::Set);
-        }
-
-        // For a computed attribute, an empty value means the current value, and any other value is wrong.
-        if subject.class.is_key() && matches!(attribute, A::CHECK_VALUE | A::PUBLIC_KEY_INFO) {
-            return if is_empty(value) {
-                Ok(Effect::Keep)
-            } else {
-                Err(invalid_value(attribute, "isn't that of the key"))
-            };
-        }
+    // AWS's attribute tables have no such exceptions.
+    if subject.profile_settings.has(Quirk::VendorTemplates) {
+        return Err(forbidden_change(attribute, value, CANNOT_CHANGE));
     }
 
-    Err(forbidden_change(attribute, value, "can't be changed"))
+    // An empty check value deletes the stored check value.
+    if attribute == A::CHECK_VALUE && is_empty(value) {
+        return Ok(Effect::Set);
+    }
+
+    // For a computed attribute, an empty value stands for the current value, and any other value is wrong.
+    if subject.class.is_key() && matches!(attribute, A::CHECK_VALUE | A::PUBLIC_KEY_INFO) {
+        return if is_empty(value) {
+            Ok(Effect::Keep)
+        } else {
+            Err(invalid_value(attribute, "isn't that of the key"))
+        };
+    }
+
+    Err(forbidden_change(attribute, value, CANNOT_CHANGE))
 }
 
 /// Returns the error for a forbidden change. It has the message of AWS's cloudhsm-cli where that message is

@@ -2,8 +2,11 @@
 //! Guide, "Supported key attributes for the PKCS #11 library":
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-attributes-interpreting.html>).
 //!
-//! Keys have only the attributes that are listed here. Where real clusters contradict a cell of AWS's tables,
-//! a quirk overrides that cell in `cell.rs`.
+//! AWS has one table for each PKCS#11 function, with a row for each attribute and a column for each kind of
+//! key. Here, each cell of those tables is one [`Letter`].
+//!
+//! Keys have only the attributes that are listed here. Where real clusters contradict AWS's tables, `cell.rs`
+//! overrides the letter, depending on a quirk (a CloudHSM behavior that can be turned on or off).
 
 use strongroom_model::{AttributeType as A, CloudHsmOptions, HsmType, KeyType, ObjectClass};
 
@@ -23,11 +26,11 @@ pub(super) enum Letter {
     OnlyDefault,
     /// `2`: the template must have the attribute.
     Mandatory,
-    /// `-`: AWS's table has no row for the attribute, so the rule of `standard` applies.
+    /// `-`: AWS's table has no row for the attribute, so the rule of the `standard` profile applies.
     Unspecified,
 }
 
-/// One attribute's letters from AWS's tables, from which the reference of attributes is generated.
+/// One attribute's letters from AWS's tables. The manual's attribute reference is generated from them.
 #[derive(Clone, Copy, Debug)]
 pub struct Letters {
     /// The attribute that the letters describe.
@@ -91,8 +94,8 @@ static ROWS: &[Row] = &[
     row(&[A::UNWRAP_TEMPLATE],              b"YNYNYYNNN", b"YNYNYYNNN", b"-N-N--NNN", b"NNNN--NNN", b"YNYNYYNNN"),
     row(&[A::TRUSTED],                      b"NYNYYYNNY", b"NYNYYYNNN", b"NNNN---NN", b"NNNN---NN", b"NYNYYYYNY"),
     row(&[A::WRAP_WITH_TRUSTED],            b"YNYNYYYYN", b"YNYNYYYNN", b"-N-N---NN", b"NNNN---NN", b"YNYNYYYYN"),
-    // AWS's guide marks `CKA_SENSITIVE` of derived keys as read-only. A real cluster accepted true, and
-    // rejected false as an invalid value.
+    // AWS's guide marks `CKA_SENSITIVE` of derived keys as read-only. This row has `1` instead, because a
+    // real cluster accepted true, and rejected false as an invalid value.
     row(&[A::SENSITIVE],                    b"1N1NYYYYN", b"YNYNYYYNN", b"YNYNYYYNN", b"NNNN111NN", b"YNYNYYYYN"),
     row(&[A::EXTRACTABLE],                  b"YNYNYYYYN", b"YNYNYYYNN", b"YNYNYYYNN", b"NNNNYYYNN", b"YNYNYYYYN"),
     row(&[A::ALWAYS_SENSITIVE],             b"RNRNNNNNN", b"RNRNRRRNN", b"RNRNRRRNN", b"NNNNRRRNN", b"RRRRRRRRR"),
@@ -113,8 +116,8 @@ static ROWS: &[Row] = &[
 ];
 
 /// Returns the letter for an attribute in a template.
-pub(super) fn letter(attribute: A, class: ObjectClass, key: KeyType, origin: Origin) -> Letter {
-    let Some((row, column)) = find_entry(attribute, class, key) else { return Letter::Unsupported };
+pub(super) fn letter(attribute: A, class: ObjectClass, key_type: KeyType, origin: Origin) -> Letter {
+    let Some((row, column)) = find_entry(attribute, class, key_type) else { return Letter::Unsupported };
     let letters = match origin {
         Origin::Create => row.create,
         Origin::Generate => row.generate,
@@ -133,17 +136,16 @@ pub(super) fn letter(attribute: A, class: ObjectClass, key: KeyType, origin: Ori
 }
 
 /// Returns whether `C_GetAttributeValue` returns an attribute for keys of a class and type.
-pub(super) fn is_readable(attribute: A, class: ObjectClass, key: KeyType) -> bool {
-    find_entry(attribute, class, key).is_some_and(|(row, column)| row.get[column] != b'N')
+pub(super) fn is_readable(attribute: A, class: ObjectClass, key_type: KeyType) -> bool {
+    find_entry(attribute, class, key_type).is_some_and(|(row, column)| row.get[column] != b'N')
 }
 
 /// Returns whether CloudHSM has keys of a class and type.
-pub(super) fn has_keys(class: ObjectClass, key: KeyType) -> bool {
-    column(class, key).is_some()
+pub(super) fn supports_key(class: ObjectClass, key_type: KeyType) -> bool {
+    column(class, key_type).is_some()
 }
 
-/// Returns an attribute's default value on CloudHSM, where that value overrides the attribute table's
-/// default.
+/// Returns an attribute's default value on CloudHSM, or `None` if the default from `table.rs` applies.
 pub(super) fn fallback(attribute: A, class: ObjectClass, origin: Origin) -> Option<Fallback> {
     match attribute {
         A::PRIVATE | A::EXTRACTABLE => Some(Fallback::True),
@@ -164,10 +166,9 @@ pub(super) const fn fixed_in_certificates(attribute: A) -> Option<Fallback> {
     }
 }
 
-/// Returns how cloudhsm-cli can change an attribute (AWS CloudHSM User Guide, "Key attributes for CloudHSM
-/// CLI":
-/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-attributes.html>). AWS's PKCS#11 library
-/// can't change any attribute.
+/// Returns how an attribute can be changed. These are the rules of cloudhsm-cli, because AWS's PKCS#11
+/// library can't change any attribute (AWS CloudHSM User Guide, "Key attributes for CloudHSM CLI":
+/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-attributes.html>).
 pub(super) fn mutability(attribute: A, class: ObjectClass, cloudhsm_options: CloudHsmOptions) -> Mutability {
     let is_hsm2m = cloudhsm_options.hsm == HsmType::Hsm2m;
     match attribute {
@@ -184,15 +185,15 @@ pub(super) fn mutability(attribute: A, class: ObjectClass, cloudhsm_options: Clo
 }
 
 /// Returns the row and the column of [`ROWS`] for an attribute of keys of a class and type.
-fn find_entry(attribute: A, class: ObjectClass, key: KeyType) -> Option<(&'static Row, usize)> {
-    let column = column(class, key)?;
+fn find_entry(attribute: A, class: ObjectClass, key_type: KeyType) -> Option<(&'static Row, usize)> {
+    let column = column(class, key_type)?;
     let row = ROWS.iter().find(|row| row.attributes.contains(&attribute))?;
     Some((row, column))
 }
 
 /// Returns the index in [`COLUMNS`] for keys of a class and type, or `None` if CloudHSM has no such keys.
-fn column(class: ObjectClass, key: KeyType) -> Option<usize> {
-    match (class, key) {
+fn column(class: ObjectClass, key_type: KeyType) -> Option<usize> {
+    match (class, key_type) {
         (ObjectClass::PrivateKey, KeyType::Ec | KeyType::EcEdwards) => Some(0),
         (ObjectClass::PublicKey, KeyType::Ec | KeyType::EcEdwards) => Some(1),
         (ObjectClass::PrivateKey, KeyType::Rsa) => Some(2),

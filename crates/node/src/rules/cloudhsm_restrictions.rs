@@ -1,5 +1,7 @@
 //! The rules of real CloudHSM clusters that AWS's tables of attributes and mechanisms don't express.
-//! `docs/reference/fidelity.md` has the observations.
+//! `docs/reference/fidelity.md` lists the observations behind them.
+//!
+//! Each rule is a [`Quirk`], which can be turned on or off. A check passes if its quirk is off.
 
 use strongroom_crypto::digest::check_value_of_public_key;
 use strongroom_model::limits::CLOUDHSM_LABEL;
@@ -8,7 +10,7 @@ use strongroom_model::{
     ProfileSettings, Quirk, Result, ReturnCode, Value,
 };
 
-/// Checks the length of the label in a template.
+/// Checks the length of the label in a template. CloudHSM counts characters, not bytes.
 ///
 /// # Errors
 ///
@@ -23,6 +25,7 @@ pub(super) fn check_label(profile_settings: ProfileSettings, template: &Attribut
     if length <= CLOUDHSM_LABEL {
         return Ok(());
     }
+
     let message = format!("the label has {length} characters, but CloudHSM allows at most {CLOUDHSM_LABEL}");
     Err(Quirk::ShortLabels.refusal(ReturnCode::ATTRIBUTE_VALUE_INVALID, message))
 }
@@ -33,11 +36,11 @@ pub(super) fn check_label(profile_settings: ProfileSettings, template: &Attribut
 /// # Errors
 ///
 /// `CKR_ATTRIBUTE_VALUE_INVALID` for an Ed25519 key that can't be imported.
-pub(super) fn check_import(profile_settings: ProfileSettings, key: Option<KeyType>) -> Result<()> {
-    let is_allowed = key != Some(KeyType::EcEdwards)
-        || !profile_settings.has(Quirk::VendorEddsa)
-        || (profile_settings.library == Library::Jce && !profile_settings.is_fips());
-    if is_allowed {
+pub(super) fn check_import(profile_settings: ProfileSettings, key_type: Option<KeyType>) -> Result<()> {
+    if key_type != Some(KeyType::EcEdwards) || !profile_settings.has(Quirk::VendorEddsa) {
+        return Ok(());
+    }
+    if profile_settings.library == Library::Jce && !profile_settings.is_fips() {
         return Ok(());
     }
 
@@ -48,6 +51,7 @@ pub(super) fn check_import(profile_settings: ProfileSettings, key: Option<KeyTyp
 /// Replaces the check value of a public or private key with CloudHSM's, which is computed from the public
 /// key.
 pub(super) fn replace_check_value(profile_settings: ProfileSettings, attributes: &mut Attributes) {
+    // Certificates can have a `CKA_PUBLIC_KEY_INFO` too, but they have no key type.
     if profile_settings.has(Quirk::VendorCli)
         && attributes.contains(A::KEY_TYPE)
         && let Some(info) = attributes.bytes(A::PUBLIC_KEY_INFO)
@@ -79,8 +83,9 @@ pub(super) fn is_ignored(
         && matches!((class, attribute, value), (ObjectClass::PublicKey, A::EXTRACTABLE, Value::Bool(true)))
 }
 
-/// Checks that an ECDSA mechanism's hash is as long as the signing key's curve, as CloudHSM requires in FIPS
-/// mode. SHA-512 is enough for P-521. `curve_bits` is called only if the rule applies.
+/// Checks that an ECDSA mechanism's hash is at least as long as the signing key, as CloudHSM requires in FIPS
+/// mode. SHA-512 is enough for P-521. `curve_bits` returns the key's size, and is called only if the rule
+/// applies.
 ///
 /// # Errors
 ///
@@ -96,6 +101,8 @@ pub(crate) fn check_signing_hash(
     {
         return Ok(());
     }
+
+    // `CKM_ECDSA` has no hash of its own, so there's nothing to check.
     let Some(hash) = spec.hash else { return Ok(()) };
 
     let curve_bits = curve_bits();

@@ -1,5 +1,5 @@
-//! The protection that a derived key inherits from its base keys, for each mechanism (PKCS#11 3.2 chapter 6;
-//! docs/reference/attacks.md, A13 and A14).
+//! The protection that a derived key inherits from its base keys. The rule depends on the mechanism (PKCS#11
+//! 3.2 chapter 6; docs/reference/attacks.md, A13 and A14).
 
 use strongroom_model::{Algorithm, AttributeType as A, Attributes, Error, Result, ReturnCode};
 
@@ -26,6 +26,14 @@ pub(crate) enum AttributeInheritance {
     AtLeastBase(&'static [A]),
     /// The attributes must equal those of the base key. This applies to the keys of a TLS connection.
     SameAsBase,
+}
+
+/// Whether a key has been protected for its whole life.
+pub(crate) struct ProtectionHistory {
+    /// The value of `CKA_ALWAYS_SENSITIVE`.
+    pub(crate) always_sensitive: bool,
+    /// The value of `CKA_NEVER_EXTRACTABLE`.
+    pub(crate) never_extractable: bool,
 }
 
 impl AttributeInheritance {
@@ -80,16 +88,19 @@ impl AttributeInheritance {
         Ok(())
     }
 
-    /// Returns the `CKA_ALWAYS_SENSITIVE` and `CKA_NEVER_EXTRACTABLE` of a derived key, given its
-    /// `CKA_SENSITIVE` and `CKA_EXTRACTABLE`.
-    pub(crate) fn history(self, bases: &[&Attributes], sensitive: bool, extractable: bool) -> (bool, bool) {
-        let always_sensitive = sensitive && self.inherits_flag(bases, A::ALWAYS_SENSITIVE);
-        let never_extractable = !extractable && self.inherits_flag(bases, A::NEVER_EXTRACTABLE);
-        (always_sensitive, never_extractable)
+    /// Returns the history of the key with the attributes `derived`. The key inherits a flag from its base
+    /// keys only if it has the corresponding protection itself.
+    pub(crate) fn history(self, bases: &[&Attributes], derived: &Attributes) -> ProtectionHistory {
+        let is_sensitive = derived.bool(A::SENSITIVE) == Some(true);
+        let is_extractable = derived.bool(A::EXTRACTABLE) == Some(true);
+        ProtectionHistory {
+            always_sensitive: is_sensitive && self.inherits_flag(bases, A::ALWAYS_SENSITIVE),
+            never_extractable: !is_extractable && self.inherits_flag(bases, A::NEVER_EXTRACTABLE),
+        }
     }
 
-    /// Returns whether enough base keys have a flag to pass it on: one base key for NIST SP 800-108, and
-    /// otherwise all.
+    /// Returns whether enough base keys have a flag to pass it on. One base key is enough for the KDFs of
+    /// NIST SP 800-108. For the other mechanisms, all base keys must have the flag.
     fn inherits_flag(self, bases: &[&Attributes], flag: A) -> bool {
         if self == Self::DefaultFromBase {
             bases.iter().any(|base| base.bool(flag) == Some(true))
@@ -102,7 +113,8 @@ impl AttributeInheritance {
 /// Returns whether a derivation can reveal the base key piece by piece, or encrypts with the base key
 /// (docs/reference/attacks.md, A13 and A14). The `strict` profile has no such mechanisms.
 pub(crate) fn can_reveal_base_key(algorithm: Algorithm) -> bool {
-    // With key sizes of zero, the TLS mechanisms return key bytes as initialization vectors.
+    // The TLS mechanisms are listed because a caller can request keys of size zero, and then receives the key
+    // bytes as initialization vectors.
     copies_base_key_bytes(algorithm)
         || matches!(
             algorithm,
@@ -115,7 +127,7 @@ pub(crate) fn can_reveal_base_key(algorithm: Algorithm) -> bool {
 }
 
 /// Returns whether the derived key contains bytes of the base keys. A user would still have those bytes after
-/// a base key is unshared or destroyed.
+/// a base key is unshared or destroyed, so only the owner of the base keys may use such a mechanism.
 pub(crate) fn copies_base_key_bytes(algorithm: Algorithm) -> bool {
     matches!(
         algorithm,
@@ -137,6 +149,12 @@ mod tests {
             .with(A::EXTRACTABLE, extractable)
             .with(A::ALWAYS_SENSITIVE, sensitive)
             .with(A::NEVER_EXTRACTABLE, !extractable)
+    }
+
+    /// Returns the two flags of a derived key that is sensitive and not extractable.
+    fn history(inheritance: AttributeInheritance, bases: &[&Attributes]) -> (bool, bool) {
+        let history = inheritance.history(bases, &key(true, false));
+        (history.always_sensitive, history.never_extractable)
     }
 
     #[test]
@@ -169,9 +187,9 @@ mod tests {
                         assert_eq!(template.bool(attribute), Some(!weaker), "{algorithm:?} {attribute}");
                     }
                 }
-                assert_eq!(inheritance.history(&bases, true, false), (false, false));
+                assert_eq!(history(inheritance, &bases), (false, false));
             }
-            assert_eq!(inheritance.history(&[&protected], true, false), (true, true));
+            assert_eq!(history(inheritance, &[&protected]), (true, true));
             let mut template = Attributes::new();
             inheritance.apply(&[&open], &mut template).unwrap();
             assert!(template.is_empty());
@@ -193,7 +211,7 @@ mod tests {
         let mut template = Attributes::new().with(A::SENSITIVE, false);
         inheritance.apply(&[&key(true, true)], &mut template).unwrap();
         assert_eq!((template.bool(A::SENSITIVE), template.bool(A::EXTRACTABLE)), (Some(false), Some(true)));
-        assert_eq!(inheritance.history(&[&key(false, true), &key(true, false)], true, false), (true, true));
+        assert_eq!(history(inheritance, &[&key(false, true), &key(true, false)]), (true, true));
     }
 
     /// docs/reference/attacks.md, A13 and A14.

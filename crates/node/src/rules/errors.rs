@@ -9,7 +9,9 @@ pub(crate) fn missing_attribute(attribute: AttributeType) -> Error {
     Error::new(ReturnCode::TEMPLATE_INCOMPLETE, format!("{attribute} is missing from the template"))
 }
 
-/// Returns the error for an attribute that the subject's kind of object doesn't have.
+/// Returns the error for an attribute that the subject's kind of object doesn't have. The code is
+/// `CKR_TEMPLATE_INCONSISTENT`, unless the node imitates SoftHSM or AWS's library. Both of those return
+/// `CKR_ATTRIBUTE_TYPE_INVALID`.
 pub(super) fn no_such_attribute(attribute: AttributeType, subject: Subject) -> Error {
     let code = if subject.is_softhsm {
         ReturnCode::ATTRIBUTE_TYPE_INVALID

@@ -1,4 +1,5 @@
-//! The mechanisms of each profile, with their purposes and key sizes.
+//! The mechanisms of each profile, with their key sizes and their *purposes*: the `CKF_` flags for the
+//! functions that they support, such as signing or wrapping.
 //!
 //! - `standard` has all mechanisms.
 //! - `strict` omits the broken mechanisms, and those that can reveal the base key ([`can_reveal_base_key`]).
@@ -20,7 +21,7 @@ use self::cloudhsm::{CLOUDHSM, CLOUDHSM_JCE};
 use self::parameters::{check_parameters, tag_bits};
 use super::derived_attributes::can_reveal_base_key;
 
-/// A mechanism as a profile allows it.
+/// A mechanism with the restrictions of a profile.
 #[derive(Clone, Copy, Debug)]
 pub struct Allowed {
     /// The mechanism's row of the mechanism table.
@@ -35,6 +36,8 @@ pub struct Allowed {
     pub max_data: Option<usize>,
 }
 
+// Shorthands for sets of purposes.
+const NO_PURPOSES: u64 = 0;
 const CIPHER: u64 = Purposes::ENCRYPT | Purposes::DECRYPT;
 const SIGN: u64 = Purposes::SIGN | Purposes::VERIFY;
 const WRAP: u64 = Purposes::WRAP | Purposes::UNWRAP;
@@ -76,9 +79,9 @@ static STRICT_WRAP_MECHANISMS: &[u64] = {
 impl Allowed {
     /// Returns the minimum and maximum key size in the unit of `C_GetMechanismInfo`.
     ///
-    /// `C_GetMechanismInfo` has the same units as the mechanism table, except for four mechanisms whose sizes
-    /// PKCS#11 3.2 defines in bits (sections 6.8, 6.39 and 6.58). The `cloudhsm` profile doesn't make that
-    /// exception.
+    /// The units are those of the mechanism table, except for four mechanisms. Their sizes are in bytes in
+    /// the table, but PKCS#11 3.2 reports them in bits (sections 6.8, 6.39 and 6.58). The `cloudhsm` profile
+    /// reports bytes for them too.
     pub fn stated_sizes(&self, profile: Profile) -> (u64, u64) {
         let is_in_bits = matches!(
             self.spec.kind,
@@ -96,7 +99,7 @@ impl Allowed {
     /// # Errors
     ///
     /// `CKR_DATA_LEN_RANGE` if the data is too long.
-    pub(crate) fn check_data(&self, len: usize) -> Result<()> {
+    pub(crate) fn check_data_len(&self, len: usize) -> Result<()> {
         if let Some(max) = self.max_data
             && len > max
         {
@@ -117,14 +120,15 @@ impl Allowed {
     /// Removes purposes from the mechanism. Returns `None` if no purpose is left.
     fn without_purposes(self, removed: u64) -> Option<Self> {
         let purposes = Purposes(self.purposes.0 & !removed);
-        if purposes.0 & ALL_PURPOSES == 0 {
+        if purposes.0 & ALL_PURPOSES == NO_PURPOSES {
             return None;
         }
         Some(Self { purposes, ..self })
     }
 }
 
-/// Returns a mechanism as a profile allows it, or `None` if the profile doesn't have the mechanism.
+/// Returns a mechanism with the restrictions of a profile, or `None` if the profile doesn't have the
+/// mechanism.
 pub fn allowed(profile_settings: ProfileSettings, kind: MechanismType) -> Option<Allowed> {
     kind.spec().and_then(|spec| apply_profile(profile_settings, spec))
 }
@@ -160,6 +164,7 @@ pub(crate) fn check_mechanism(
 /// Returns the number of bytes by which a ciphertext is longer than its plaintext: the tag, and the
 /// initialization vector if a node generated it. A profile's limit on data doesn't count these bytes.
 pub(crate) fn ciphertext_overhead(mechanism: &Mechanism) -> usize {
+    // An empty IV in the parameters means that the node generates it.
     let iv_len = match &mechanism.params {
         Params::Gcm { iv, .. } if iv.is_empty() => GENERATED_IV,
         _ => 0,
@@ -177,13 +182,14 @@ fn unsupported_mechanism(profile_settings: ProfileSettings, kind: MechanismType,
     let options = profile_settings.cloudhsm_options;
 
     let non_fips = CloudHsmOptions { mode: Mode::NonFips, ..options };
-    if allowed_for(ProfileSettings { cloudhsm_options: non_fips, ..profile_settings }, kind, purpose)
-        .is_some()
-    {
+    if is_allowed_with_options(profile_settings, non_fips, kind, purpose) {
         let error = mechanism_invalid(
             kind,
             "the profile cloudhsm doesn't allow it in FIPS mode; create the cluster with `--mode NON_FIPS`",
         );
+
+        // AWS's library has other codes for two of these cases. `recode` uses them if the cluster imitates
+        // its codes.
         return match (kind, purpose) {
             (MechanismType::DES3_KEY_GEN, _) => profile_settings.recode(error, ReturnCode::FUNCTION_FAILED),
             (MechanismType::RSA_PKCS, Purposes::DECRYPT) => {
@@ -194,9 +200,7 @@ fn unsupported_mechanism(profile_settings: ProfileSettings, kind: MechanismType,
     }
 
     let sdk3_wraps = CloudHsmOptions { quirks: options.quirks.with(Quirk::Sdk3Wraps, true), ..options };
-    if allowed_for(ProfileSettings { cloudhsm_options: sdk3_wraps, ..profile_settings }, kind, purpose)
-        .is_some()
-    {
+    if is_allowed_with_options(profile_settings, sdk3_wraps, kind, purpose) {
         let replacement = if kind == MechanismType::AES_KEY_WRAP {
             MechanismType::CLOUDHSM_AES_KEY_WRAP_NO_PAD
         } else {
@@ -214,6 +218,16 @@ fn unsupported_mechanism(profile_settings: ProfileSettings, kind: MechanismType,
         );
     }
     mechanism_invalid(kind, "it has other purposes")
+}
+
+/// Returns whether the profile would allow a mechanism for a purpose if the cluster had other options.
+fn is_allowed_with_options(
+    profile_settings: ProfileSettings,
+    cloudhsm_options: CloudHsmOptions,
+    kind: MechanismType,
+    purpose: u64,
+) -> bool {
+    allowed_for(ProfileSettings { cloudhsm_options, ..profile_settings }, kind, purpose).is_some()
 }
 
 fn mechanism_invalid(kind: MechanismType, reason: &str) -> Error {
@@ -235,6 +249,7 @@ fn apply_profile(profile_settings: ProfileSettings, spec: &'static MechanismSpec
 
 /// Restricts a mechanism to the purposes, key sizes and data length that CloudHSM allows.
 fn apply_cloudhsm(profile_settings: ProfileSettings, mut allowed: Allowed) -> Option<Allowed> {
+    // The JCE provider's rows come first, so that they override the general rows.
     let jce_rows = if profile_settings.library == Library::Jce { CLOUDHSM_JCE } else { &[] };
     let row = jce_rows.iter().chain(CLOUDHSM).find(|row| row.kind == allowed.spec.kind.0)?;
 
@@ -258,7 +273,8 @@ fn apply_cloudhsm(profile_settings: ProfileSettings, mut allowed: Allowed) -> Op
     allowed.without_purposes(ALL_PURPOSES & !purposes)
 }
 
-/// Returns CloudHSM's minimum and maximum size for a key type, if they override those in the mechanism table.
+/// Returns CloudHSM's minimum and maximum size for a key type, or `None` if the sizes in the mechanism table
+/// apply. The sizes are in bytes for generic secrets, and otherwise in bits.
 fn cloudhsm_key_sizes(key_type: KeyType) -> Option<(u64, u64)> {
     match key_type {
         KeyType::Rsa => Some(CLOUDHSM_RSA_BITS.into_inner()),

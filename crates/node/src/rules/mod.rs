@@ -1,9 +1,12 @@
 //! The rules for attributes, mechanisms and key sizes.
 //!
-//! `table.rs` has the attributes of each kind of object: who can set them, their defaults, and how they can
-//! change. `cell.rs` applies a profile to that table. With the result, `apply.rs` checks the templates for
-//! new objects, and `changes.rs` the templates for existing objects. `mechanisms.rs` has the mechanisms of
-//! each profile, and `sizes.rs` each profile's key sizes.
+//! The rules depend on the cluster's profile: `standard`, `strict` or `cloudhsm`.
+//!
+//! - `table` defines the attributes of each kind of object: who can set them, their defaults, and how they
+//!   can change.
+//! - `cell` applies a profile to that table.
+//! - `apply` checks the templates for new objects, and `changes` those for existing objects.
+//! - `mechanisms` defines each profile's mechanisms, and `sizes` its key sizes.
 
 mod apply;
 mod cell;
@@ -22,10 +25,10 @@ mod strict;
 mod subject;
 mod table;
 
-pub(crate) use apply::{build, check_supported, check_template};
+pub(crate) use apply::{build_attributes, check_supported, check_template};
 pub(crate) use cell::is_extractable_by_default;
 pub use cell::{Cell, cell, copy_mutability, exists, is_readable, mutability};
-pub(crate) use changes::{change, copy, persist};
+pub(crate) use changes::{changed_attributes, copied_attributes, persisted_attributes};
 pub use cloudhsm_attributes::{COLUMNS, Letters, letters};
 pub(crate) use cloudhsm_restrictions::{check_agreement, check_signing_hash};
 pub(crate) use derived_attributes::{AttributeInheritance, copies_base_key_bytes};

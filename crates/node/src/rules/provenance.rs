@@ -1,5 +1,7 @@
-//! Tracks which of a key's usages and protections came from defaults instead of a template. A forecast needs
-//! this to give the key the defaults of the `cloudhsm` profile.
+//! Tracks which of a key's usages and protections came from defaults instead of a template.
+//!
+//! A dry run predicts whether CloudHSM would accept a request. CloudHSM has other defaults, so the dry run
+//! must replace exactly those attributes that no template has set.
 
 use strongroom_model::{AttributeType as A, Attributes, Usage};
 
@@ -10,7 +12,8 @@ use super::subject::{Origin, Subject};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Provenance {
     origin: Origin,
-    /// A bit set over [`tracked_attributes`]. A bit is set if a template has set that attribute explicitly.
+    /// One bit for each of the [`tracked_attributes`]. The bit is set if a template has specified the
+    /// attribute.
     explicit: u32,
 }
 
@@ -29,7 +32,8 @@ impl Provenance {
         self
     }
 
-    /// Replaces each tracked attribute that no template has set with its default under the subject's profile.
+    /// Resets each tracked attribute that no template has specified to its default with the subject's
+    /// profile.
     pub(crate) fn apply_defaults(self, subject: Subject, attributes: &mut Attributes) {
         for (bit, attribute) in tracked_attributes().enumerate() {
             let is_explicit = self.explicit & (1 << bit) != 0;
@@ -37,7 +41,8 @@ impl Provenance {
                 continue;
             }
 
-            let cell = cell(subject.profile_settings, attribute, subject.class, subject.key, self.origin);
+            let cell =
+                cell(subject.profile_settings, attribute, subject.class, subject.key_type, self.origin);
             if let Some(value) = cell.and_then(Cell::default_value) {
                 attributes.set(attribute, value);
             }

@@ -1,5 +1,11 @@
-//! Checks key sizes, RSA exponents and curves against the profile. Small RSA exponents don't protect data
-//! (docs/reference/attacks.md, A12).
+//! Checks key sizes, RSA exponents, curves and Diffie-Hellman groups against the profile.
+//!
+//! CloudHSM's limits apply if the cluster has turned on the optional rule [`Quirk::VendorSizes`]. The
+//! `strict` profile has limits of its own for RSA. Both reject small public exponents, which make RSA
+//! encryption weak (docs/reference/attacks.md, A12).
+//!
+//! Most rejections have two return codes: the standard's, and the one of AWS's library. The client gets the
+//! second if the cluster imitates that library's codes.
 
 use std::ops::Range;
 
@@ -9,33 +15,34 @@ use strongroom_model::{
     without_leading_zeros,
 };
 
-/// CloudHSM's curves: secp224r1, secp256r1, secp384r1, secp521r1, secp256k1 and edwards25519, as OIDs in DER.
+/// CloudHSM's curves, as OIDs in DER.
 const CLOUDHSM_CURVES: [&[u8]; 6] = [
-    &[6, 5, 0x2b, 0x81, 4, 0, 0x21],
-    &[6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7],
-    &[6, 5, 0x2b, 0x81, 4, 0, 0x22],
-    &[6, 5, 0x2b, 0x81, 4, 0, 0x23],
-    &[6, 5, 0x2b, 0x81, 4, 0, 0x0a],
-    &[6, 3, 0x2b, 0x65, 0x70],
+    &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x21], // secp224r1, 1.3.132.0.33
+    &[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07], // secp256r1, 1.2.840.10045.3.1.7
+    &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x22], // secp384r1, 1.3.132.0.34
+    &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x23], // secp521r1, 1.3.132.0.35
+    &[0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x0a], // secp256k1, 1.3.132.0.10
+    &[0x06, 0x03, 0x2b, 0x65, 0x70],             // edwards25519, 1.3.101.112
 ];
 /// The standard RSA exponent, which is the Fermat number F4.
 const F4: u64 = 65_537;
 /// The minimum size of an imported RSA modulus with the `strict` profile, in bits.
 const MIN_STRICT_RSA_BITS: u64 = 1024;
-/// The granularity of the sizes of CloudHSM's RSA keys, in bits.
-const CLOUDHSM_RSA_STEP: u64 = 256;
+/// The size of an RSA key on CloudHSM must be a multiple of this number of bits.
+const CLOUDHSM_RSA_STEP_BITS: u64 = 256;
 /// The sizes of private RSA keys that CloudHSM doesn't generate, but imports outside FIPS mode.
 const SHORT_IMPORTED_RSA_BITS: Range<u64> = 1024..2048;
 /// The minimum length of a generic secret that CloudHSM generates in FIPS mode, in bytes.
 ///
-/// A real cluster rejected 1 byte and accepted 16 bytes. The value in between is the 112 bits of NIST SP
-/// 800-131A.
+/// CloudHSM's true limit is unknown: a real cluster rejected 1 byte, and accepted 16 bytes. Strongroom
+/// assumes 14 bytes, which is the minimum of 112 bits in NIST SP 800-131A.
 const MIN_FIPS_SECRET_LEN: u64 = 14;
 
 /// The property of a key that the profile doesn't allow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum KeyDefect {
     Exponent,
+    /// The size of a key, or any flaw of a group for DSA or Diffie-Hellman.
     Size,
     Curve,
 }
@@ -44,65 +51,72 @@ enum KeyDefect {
 ///
 /// # Errors
 ///
-/// `CKR_ATTRIBUTE_VALUE_INVALID` for an RSA exponent, `CKR_KEY_SIZE_RANGE` for a size, and
-/// `CKR_CURVE_NOT_SUPPORTED` for a curve that the profile doesn't allow.
+/// The standard codes are `CKR_ATTRIBUTE_VALUE_INVALID` for an RSA exponent, `CKR_KEY_SIZE_RANGE` for a size,
+/// and `CKR_CURVE_NOT_SUPPORTED` for a curve that the profile doesn't allow. `CKR_FUNCTION_FAILED` for a
+/// secret that is too short for FIPS mode.
 pub(crate) fn check_generated(
     profile_settings: ProfileSettings,
-    key: KeyType,
+    key_type: KeyType,
     template: &Attributes,
 ) -> Result<()> {
-    let Some(defect) = find_defect(profile_settings, key, template) else {
-        return check_fips_secret(profile_settings, key, template);
-    };
+    if let Some(defect) = find_defect(profile_settings, key_type, template) {
+        let standard_code = match defect {
+            KeyDefect::Exponent => ReturnCode::ATTRIBUTE_VALUE_INVALID,
+            KeyDefect::Size => ReturnCode::KEY_SIZE_RANGE,
+            KeyDefect::Curve => ReturnCode::CURVE_NOT_SUPPORTED,
+        };
+        let aws_code = ReturnCode::ATTRIBUTE_VALUE_INVALID;
+        return Err(defect_error(profile_settings, defect, standard_code, aws_code));
+    }
 
-    let code = match defect {
-        KeyDefect::Exponent => ReturnCode::ATTRIBUTE_VALUE_INVALID,
-        KeyDefect::Size => ReturnCode::KEY_SIZE_RANGE,
-        KeyDefect::Curve => ReturnCode::CURVE_NOT_SUPPORTED,
-    };
-    let error = defect_error(code, profile_settings, defect);
-    Err(profile_settings.recode(error, ReturnCode::ATTRIBUTE_VALUE_INVALID))
+    check_fips_secret_len(profile_settings, key_type, template)
 }
 
-/// Checks the attributes of a key that wasn't generated here.
+/// Checks the attributes of a key that is imported, unwrapped or derived.
 ///
 /// # Errors
 ///
-/// `CKR_ATTRIBUTE_VALUE_INVALID` for a size or an RSA exponent, and `CKR_CURVE_NOT_SUPPORTED` for a curve
-/// that the profile doesn't allow.
+/// The standard codes are `CKR_ATTRIBUTE_VALUE_INVALID` for a size or an RSA exponent, and
+/// `CKR_CURVE_NOT_SUPPORTED` for a curve that the profile doesn't allow.
 pub(crate) fn check_imported(
     profile_settings: ProfileSettings,
-    key: KeyType,
+    key_type: KeyType,
     attributes: &Attributes,
 ) -> Result<()> {
-    let Some(defect) = find_defect(profile_settings, key, attributes) else { return Ok(()) };
-    let code = match defect {
-        KeyDefect::Curve => ReturnCode::CURVE_NOT_SUPPORTED,
-        KeyDefect::Exponent | KeyDefect::Size => ReturnCode::ATTRIBUTE_VALUE_INVALID,
-    };
-    let error = defect_error(code, profile_settings, defect);
+    let Some(defect) = find_defect(profile_settings, key_type, attributes) else { return Ok(()) };
 
-    // AWS's library leaves the size check of a private RSA key to the HSM, which has its own limits and
-    // return code.
+    // AWS's library checks most sizes itself, but leaves the size of a private RSA key to the HSM. The HSM
+    // accepts some shorter keys, and rejects the others with its own return code.
     let is_checked_by_hsm = profile_settings.has(Quirk::VendorSizes)
         && defect == KeyDefect::Size
         && attributes.contains(A::PRIVATE_EXPONENT);
-    if !is_checked_by_hsm {
-        return Err(profile_settings.recode(error, ReturnCode::ATTRIBUTE_VALUE_INVALID));
-    }
-
-    let bits = attributes.bytes(A::MODULUS).map_or(0, bit_length);
-    if !profile_settings.is_fips()
-        && SHORT_IMPORTED_RSA_BITS.contains(&bits)
-        && bits.is_multiple_of(CLOUDHSM_RSA_STEP)
-    {
+    if is_checked_by_hsm && hsm_imports_short_rsa_key(profile_settings, attributes) {
         return Ok(());
     }
-    Err(profile_settings.recode(error, ReturnCode::FUNCTION_FAILED))
+
+    let standard_code = match defect {
+        KeyDefect::Curve => ReturnCode::CURVE_NOT_SUPPORTED,
+        KeyDefect::Exponent | KeyDefect::Size => ReturnCode::ATTRIBUTE_VALUE_INVALID,
+    };
+    let aws_code =
+        if is_checked_by_hsm { ReturnCode::FUNCTION_FAILED } else { ReturnCode::ATTRIBUTE_VALUE_INVALID };
+    Err(defect_error(profile_settings, defect, standard_code, aws_code))
 }
 
-fn check_fips_secret(profile_settings: ProfileSettings, key: KeyType, template: &Attributes) -> Result<()> {
-    if key == KeyType::GenericSecret
+/// Returns whether CloudHSM imports a private RSA key although the key is too short to be generated.
+fn hsm_imports_short_rsa_key(profile_settings: ProfileSettings, attributes: &Attributes) -> bool {
+    let bits = attributes.bytes(A::MODULUS).map_or(0, bit_length);
+    !profile_settings.is_fips()
+        && SHORT_IMPORTED_RSA_BITS.contains(&bits)
+        && bits.is_multiple_of(CLOUDHSM_RSA_STEP_BITS)
+}
+
+fn check_fips_secret_len(
+    profile_settings: ProfileSettings,
+    key_type: KeyType,
+    template: &Attributes,
+) -> Result<()> {
+    if key_type == KeyType::GenericSecret
         && profile_settings.is_fips()
         && profile_settings.has(Quirk::FipsStrength)
         && template.ulong(A::VALUE_LEN).is_some_and(|len| len < MIN_FIPS_SECRET_LEN)
@@ -114,7 +128,14 @@ fn check_fips_secret(profile_settings: ProfileSettings, key: KeyType, template: 
     Ok(())
 }
 
-fn defect_error(code: ReturnCode, profile_settings: ProfileSettings, defect: KeyDefect) -> Error {
+/// Returns the error for a defect. It has `aws_code` if the cluster imitates the codes of AWS's library, and
+/// otherwise `standard_code`.
+fn defect_error(
+    profile_settings: ProfileSettings,
+    defect: KeyDefect,
+    standard_code: ReturnCode,
+    aws_code: ReturnCode,
+) -> Error {
     let description = match defect {
         KeyDefect::Exponent => "RSA keys with this exponent",
         KeyDefect::Size => "keys or groups of this size",
@@ -122,31 +143,28 @@ fn defect_error(code: ReturnCode, profile_settings: ProfileSettings, defect: Key
     };
     let message = format!("the profile {} has no {description}", profile_settings.profile);
 
-    if profile_settings.has(Quirk::VendorSizes) {
-        Quirk::VendorSizes.refusal(code, message)
+    let error = if profile_settings.has(Quirk::VendorSizes) {
+        Quirk::VendorSizes.refusal(standard_code, message)
     } else {
-        Error::new(code, message)
-    }
+        Error::new(standard_code, message)
+    };
+    profile_settings.recode(error, aws_code)
 }
 
 /// Returns the property of a key or a template that the profile doesn't allow. Missing attributes aren't
 /// defects.
 fn find_defect(
     profile_settings: ProfileSettings,
-    key: KeyType,
+    key_type: KeyType,
     attributes: &Attributes,
 ) -> Option<KeyDefect> {
-    let is_cloudhsm = profile_settings.has(Quirk::VendorSizes);
-    match key {
+    let has_cloudhsm_limits = profile_settings.has(Quirk::VendorSizes);
+    match key_type {
         KeyType::Rsa if profile_settings.is_strict() => strict_rsa_defect(attributes),
-        KeyType::Rsa if is_cloudhsm => cloudhsm_rsa_defect(attributes),
-        KeyType::Ec | KeyType::EcEdwards if is_cloudhsm && !has_cloudhsm_curve(attributes) => {
-            Some(KeyDefect::Curve)
-        }
-        KeyType::GenericSecret if is_cloudhsm && !has_cloudhsm_secret_len(attributes) => {
-            Some(KeyDefect::Size)
-        }
-        KeyType::Dsa | KeyType::Dh | KeyType::X942Dh if !has_plausible_group(key, attributes) => {
+        KeyType::Rsa if has_cloudhsm_limits => cloudhsm_rsa_defect(attributes),
+        KeyType::Ec | KeyType::EcEdwards if has_cloudhsm_limits => cloudhsm_curve_defect(attributes),
+        KeyType::GenericSecret if has_cloudhsm_limits => cloudhsm_secret_defect(attributes),
+        KeyType::Dsa | KeyType::Dh | KeyType::X942Dh if !has_plausible_group(key_type, attributes) => {
             Some(KeyDefect::Size)
         }
         _ => None,
@@ -164,37 +182,39 @@ fn strict_rsa_defect(attributes: &Attributes) -> Option<KeyDefect> {
 }
 
 fn cloudhsm_rsa_defect(attributes: &Attributes) -> Option<KeyDefect> {
-    // An exponent of more than 64 bits is large enough, and isn't checked.
+    // `parse_u64` returns `None` for an exponent of more than 64 bits. Such an exponent is large enough, and
+    // passes.
     let exponent = attributes.bytes(A::PUBLIC_EXPONENT).and_then(parse_u64);
     if exponent.is_some_and(|exponent| exponent < F4 || exponent.is_multiple_of(2)) {
         return Some(KeyDefect::Exponent);
     }
 
     let bits = attributes.bytes(A::MODULUS).map(bit_length).or_else(|| attributes.ulong(A::MODULUS_BITS))?;
-    if !CLOUDHSM_RSA_BITS.contains(&bits) || !bits.is_multiple_of(CLOUDHSM_RSA_STEP) {
+    if !CLOUDHSM_RSA_BITS.contains(&bits) || !bits.is_multiple_of(CLOUDHSM_RSA_STEP_BITS) {
         return Some(KeyDefect::Size);
     }
     None
 }
 
-fn has_cloudhsm_curve(attributes: &Attributes) -> bool {
-    attributes.bytes(A::EC_PARAMS).is_none_or(|curve| CLOUDHSM_CURVES.contains(&curve))
+fn cloudhsm_curve_defect(attributes: &Attributes) -> Option<KeyDefect> {
+    let curve = attributes.bytes(A::EC_PARAMS)?;
+    if CLOUDHSM_CURVES.contains(&curve) { None } else { Some(KeyDefect::Curve) }
 }
 
-fn has_cloudhsm_secret_len(attributes: &Attributes) -> bool {
-    let len =
-        attributes.bytes(A::VALUE).map(|value| value.len() as u64).or_else(|| attributes.ulong(A::VALUE_LEN));
-    len.is_none_or(|len| CLOUDHSM_SECRET_LENGTHS.contains(&len))
+fn cloudhsm_secret_defect(attributes: &Attributes) -> Option<KeyDefect> {
+    let value_len = attributes.bytes(A::VALUE).map(|value| value.len() as u64);
+    let len = value_len.or_else(|| attributes.ulong(A::VALUE_LEN))?;
+    if CLOUDHSM_SECRET_LENGTHS.contains(&len) { None } else { Some(KeyDefect::Size) }
 }
 
-/// Runs cheap checks on a group for DSA or Diffie-Hellman: both primes must be odd, the prime must have an
-/// allowed size, and the base must be above 1 and no longer than the prime.
-fn has_plausible_group(key: KeyType, attributes: &Attributes) -> bool {
+/// Runs cheap checks on a group for DSA or Diffie-Hellman. Both primes must be odd, and the prime must have
+/// an allowed size. The base must be above 1, and no longer than the prime. Missing attributes pass.
+fn has_plausible_group(key_type: KeyType, attributes: &Attributes) -> bool {
     let prime = attributes.bytes(A::PRIME);
     let primes_are_odd = prime.is_none_or(is_odd) && attributes.bytes(A::SUBPRIME).is_none_or(is_odd);
 
     let prime_bits = prime.map(bit_length);
-    let allowed_bits = leniency::prime_bits(key);
+    let allowed_bits = leniency::prime_bits(key_type);
     let size_is_allowed =
         prime_bits.is_none_or(|bits| u32::try_from(bits).is_ok_and(|bits| allowed_bits.contains(&bits)));
 
@@ -231,8 +251,8 @@ mod tests {
 
     #[test]
     fn cloudhsm_has_awss_sizes() {
-        let code = |profile, key, template: Attributes| {
-            check_generated(ProfileSettings::of(profile), key, &template).err().map(|error| error.code)
+        let code = |profile, key_type, template: Attributes| {
+            check_generated(ProfileSettings::of(profile), key_type, &template).err().map(|error| error.code)
         };
         let rsa = |bits: u64, exponent: &[u8]| {
             Attributes::new().with(A::MODULUS_BITS, bits).with(A::PUBLIC_EXPONENT, exponent)

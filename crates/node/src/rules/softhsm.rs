@@ -1,5 +1,6 @@
-//! The attribute rules of SoftHSM mode. They follow `src/lib/P11Attributes.cpp` and `SoftHSM.cpp` of SoftHSM
-//! 2.6, and `tests/softhsm/test_differential.py` compares the two implementations.
+//! The attribute rules of SoftHSM mode, in which Strongroom is a drop-in replacement for SoftHSM. The rules
+//! follow `src/lib/P11Attributes.cpp` and `SoftHSM.cpp` of SoftHSM 2.6. `tests/softhsm/test_differential.py`
+//! compares the two implementations.
 
 use strongroom_crypto::Key;
 use strongroom_crypto::digest::digest;
@@ -42,9 +43,9 @@ pub(super) fn accepts_certificate(template: &Attributes) -> bool {
         && template.contains(A::VALUE)
 }
 
-/// Returns whether SoftHSM has keys of a type. Keys of other types follow the rules of the `standard`
+/// Returns whether SoftHSM supports a key type. Keys of other types follow the rules of the `standard`
 /// profile.
-pub(crate) const fn has_keys(key_type: KeyType) -> bool {
+pub(crate) const fn supports_key_type(key_type: KeyType) -> bool {
     use KeyType as K;
     matches!(key_type, K::Rsa | K::Dsa | K::Dh | K::Ec | K::EcEdwards | K::EcMontgomery)
         || matches!(key_type, K::Aes | K::Des | K::Des2 | K::Des3 | K::GenericSecret | K::Hmac(_))
@@ -66,6 +67,8 @@ pub(crate) fn computed_attributes(
                 KeyType::GenericSecret | KeyType::Hmac(_) => Ok(hashed_check_value(value)),
                 _ => Key::from_attributes(class, key_type, template).and_then(|key| key.check_value()),
             };
+
+            // If the value isn't a valid key, the check value is empty.
             added.set(A::CHECK_VALUE, check_value.map(Vec::from).unwrap_or_default());
             added.set(A::VALUE_LEN, value.len() as u64);
         }
@@ -76,6 +79,7 @@ pub(crate) fn computed_attributes(
             added.set(A::VALUE_BITS, template.bytes(A::VALUE).map_or(0, super::bit_length));
         }
         (ObjectClass::PrivateKey, KeyType::Rsa) => {
+            // Components that the template omits are stored as empty values.
             let optional =
                 [A::PUBLIC_EXPONENT, A::PRIME_1, A::PRIME_2, A::EXPONENT_1, A::EXPONENT_2, A::COEFFICIENT];
             for attribute in optional.into_iter().filter(|attribute| !template.contains(*attribute)) {
@@ -87,22 +91,33 @@ pub(crate) fn computed_attributes(
     added
 }
 
-/// Gives the computed attributes of a new key the values that they have in SoftHSM.
-pub(super) fn adjust(subject: Subject, origin: Origin, template: &Attributes, key: &mut Attributes) {
+/// Gives the computed attributes of a new object the values that they have in SoftHSM.
+pub(super) fn adjust_computed_attributes(
+    subject: Subject,
+    origin: Origin,
+    template: &Attributes,
+    key: &mut Attributes,
+) {
+    // Public and private keys have no check value, and their `CKA_PUBLIC_KEY_INFO` is the template's, or
+    // empty.
     if matches!(subject.class, ObjectClass::PublicKey | ObjectClass::PrivateKey) {
         key.remove(A::CHECK_VALUE);
         key.set(A::PUBLIC_KEY_INFO, template.bytes(A::PUBLIC_KEY_INFO).unwrap_or_default());
     }
 
+    // A private key that wasn't imported identifies its Edwards or Montgomery curve by name instead of by
+    // OID. An unwrapped EC key also loses the leading zeros of its value.
     if subject.class == ObjectClass::PrivateKey && origin != Origin::Create {
         if let Some(name) = key.bytes(A::EC_PARAMS).and_then(curve_name) {
             key.set(A::EC_PARAMS, name);
         }
-        if subject.key == Some(KeyType::Ec) && origin == Origin::Unwrap {
+        if subject.key_type == Some(KeyType::Ec) && origin == Origin::Unwrap {
             key.set(A::VALUE, Blob::from(without_leading_zeros(key.bytes(A::VALUE).unwrap_or_default())));
         }
     }
 
+    // An unwrapped or derived secret key reports the template's length, or 0 if the template has none. An
+    // unwrapped key also has only the template's check value.
     if subject.class == ObjectClass::SecretKey && matches!(origin, Origin::Unwrap | Origin::Derive) {
         key.set(A::VALUE_LEN, template.ulong(A::VALUE_LEN).unwrap_or(0));
         if origin == Origin::Unwrap {
@@ -119,6 +134,7 @@ pub(super) fn adjust(subject: Subject, origin: Origin, template: &Attributes, ke
 /// `CKR_FUNCTION_FAILED` if the secret is too short.
 pub(crate) fn agreed_key(secret: &[u8], key_type: Option<KeyType>, len: Option<usize>) -> Result<Blob> {
     let len = len.unwrap_or_else(|| match key_type {
+        // The longest of 16, 24 and 32 bytes that fits. A secret of fewer than 16 bytes fails below.
         Some(KeyType::Aes) => (secret.len() / 8 * 8).clamp(16, 32),
         _ => secret.len(),
     });
@@ -135,7 +151,8 @@ pub(crate) fn hashed_check_value(secret: &[u8]) -> [u8; 3] {
     *digest(Hash::Sha1, &[secret]).first_chunk().expect("SHA-1 is longer")
 }
 
-/// Returns the name of a curve of RFC 8410 as a PrintableString, given its OID.
+/// Converts the OID of a curve from RFC 8410 (1.3.101.110 to 1.3.101.113) to the curve's name as a
+/// PrintableString. Both are in DER.
 fn curve_name(oid: &[u8]) -> Option<&'static [u8]> {
     match oid.strip_prefix(b"\x06\x03\x2b\x65")? {
         [0x6e] => Some(b"\x13\x0acurve25519"),

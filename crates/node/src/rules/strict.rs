@@ -6,12 +6,14 @@ use strongroom_model::{
 
 use super::subject::Origin;
 
-/// The attributes that must be false in a wrapping key, and in the private key of a public wrapping key. Such
-/// keys may still unwrap.
+/// The attributes that must be false in a key that can wrap. If that key is a public key, they must also be
+/// false in its private key. `CKA_UNWRAP` is allowed.
 ///
-/// Decryption, raw signatures and key agreement undo the wrapping (docs/reference/attacks.md, A1 and A22).
-/// Encryption reveals the keystream with which GCM wraps, and GMAC reveals GCM's hash subkey (A25). An
-/// extractable wrapping key could be wrapped, and then unwrapped with these usages (A16).
+/// Each attribute would reveal the wrapped keys (docs/reference/attacks.md):
+///
+/// - Decryption, raw signatures and key agreement undo the wrapping (A1 and A22).
+/// - Encryption reveals the keystream with which GCM wraps, and GMAC reveals GCM's hash subkey (A25).
+/// - An extractable wrapping key could itself be wrapped, and then unwrapped with these usages (A16).
 pub const INCOMPATIBLE_WITH_WRAP: [A; 8] = [
     A::ENCRYPT,
     A::DECRYPT,
@@ -28,10 +30,10 @@ pub fn conflicts() -> impl Iterator<Item = (A, A)> {
     INCOMPATIBLE_WITH_WRAP.into_iter().map(|other| (A::WRAP, other)).chain([(A::UNWRAP, A::ENCRYPT)])
 }
 
-/// Returns whether an attribute is a usage.
+/// Returns whether an attribute is a usage, which permits an operation with the key.
 ///
-/// An existing key can only lose usages. Otherwise two copies of a key could each get one usage of a
-/// forbidden pair (docs/reference/attacks.md, A3).
+/// With the `strict` profile, an existing key can only lose usages. Otherwise two copies of a key could each
+/// get one usage of a forbidden pair (docs/reference/attacks.md, A3).
 pub(super) const fn is_usage(attribute: A) -> bool {
     matches!(
         attribute,
@@ -54,15 +56,16 @@ pub(super) const fn is_usage(attribute: A) -> bool {
 /// # Errors
 ///
 /// `CKR_TEMPLATE_INCONSISTENT` if the object has such a combination.
-pub(super) fn check(origin: Origin, attributes: &Attributes) -> Result<()> {
+pub(super) fn check_new_object(origin: Origin, attributes: &Attributes) -> Result<()> {
     check_conflicts(attributes)?;
 
-    // Otherwise a key could be read by wrapping it and unwrapping it again (docs/reference/attacks.md, A16
-    // and A27).
+    // An unwrapped key must be sensitive. Otherwise a caller could read a key by wrapping it, and unwrapping
+    // it as a readable key (docs/reference/attacks.md, A16 and A27).
     if origin == Origin::Unwrap && attributes.bool(A::SENSITIVE) == Some(false) {
         return Err(inconsistent("under the profile `strict` unwrapped keys must have CKA_SENSITIVE"));
     }
 
+    // A Poly1305 key may compute only one MAC, but unwrapping or deriving could create the same key again.
     let is_one_time_key = attributes.ulong(A::KEY_TYPE) == Some(KeyType::Poly1305.to_ck());
     if is_one_time_key && matches!(origin, Origin::Unwrap | Origin::Derive) {
         return Err(inconsistent(
@@ -124,8 +127,8 @@ fn check_conflicts(attributes: &Attributes) -> Result<()> {
 
 /// Checks that the key `wrapping` may wrap the key `target`.
 ///
-/// The wrapping key must be randomly generated here, or else an officer must have marked it as trusted
-/// (docs/reference/attacks.md, A8). The wrapping key must also be at least as strong as the target (A11).
+/// The wrapping key must have been generated randomly in the cluster, unless an officer has marked it as
+/// trusted (docs/reference/attacks.md, A8). It must also be at least as strong as the target (A11).
 ///
 /// # Errors
 ///
@@ -178,7 +181,7 @@ pub(crate) fn require_wrap_with_trusted(template: &mut Attributes) -> Result<()>
 /// The properties of a key that determine its cryptographic strength.
 pub(crate) struct Strength<'a> {
     pub(crate) class: ObjectClass,
-    pub(crate) key: KeyType,
+    pub(crate) key_type: KeyType,
     /// The key's size as in `ObjectInfo::size`: in bytes for a secret key, and in bits for keys such as RSA
     /// and EC.
     pub(crate) size: u32,
@@ -186,10 +189,9 @@ pub(crate) struct Strength<'a> {
 }
 
 impl Strength<'_> {
-    /// Returns the security strength in bits (NIST SP 800-57 part 1, table 2; FIPS 203 to 205 for the
-    /// categories 1, 3 and 5).
+    /// Returns the security strength in bits (NIST SP 800-57 part 1, table 2).
     fn bits(&self) -> u32 {
-        match self.key {
+        match self.key_type {
             KeyType::Rsa | KeyType::Dsa | KeyType::Dh | KeyType::X942Dh => match self.size {
                 0..2048 => 80,
                 2048..3072 => 112,
@@ -201,8 +203,11 @@ impl Strength<'_> {
             KeyType::Des => 56,
             KeyType::Des2 => 80,
             KeyType::Des3 => 112,
+            // An XTS key consists of two AES keys, and is as strong as one of them.
             KeyType::AesXts => self.size * 8 / 2,
             _ if self.class == ObjectClass::SecretKey => (self.size * 8).min(256),
+            // FIPS 203 to 205 define the categories 1, 3 and 5 for post-quantum keys. All such keys count as
+            // the highest.
             _ => 256,
         }
     }
@@ -223,7 +228,7 @@ mod tests {
     #[test]
     fn strengths_are_nists() {
         let attributes = Attributes::new();
-        let bits = |class, key, size| Strength { class, key, size, attributes: &attributes }.bits();
+        let bits = |class, key_type, size| Strength { class, key_type, size, attributes: &attributes }.bits();
         let (private, secret) = (ObjectClass::PrivateKey, ObjectClass::SecretKey);
         let found = [
             bits(private, KeyType::Rsa, 1024),

@@ -27,7 +27,8 @@ impl Origin {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Subject {
     pub(crate) class: ObjectClass,
-    pub(crate) key: Option<KeyType>,
+    /// The key type, or `None` for objects that have none, such as certificates.
+    pub(crate) key_type: Option<KeyType>,
     pub(crate) profile_settings: ProfileSettings,
     /// The caller's role, or `None` for an unauthenticated client.
     pub(crate) role: Option<Role>,
@@ -39,13 +40,14 @@ impl Subject {
     /// Describes the kind of object for a message, such as "public key of type RSA".
     pub(super) fn describe(self) -> String {
         let class = split_camel_case(&format!("{:?}", self.class), ' ').to_lowercase();
-        match self.key {
+        match self.key_type {
             None if self.class == ObjectClass::Certificate || self.class.is_key() => class,
             None => format!("{class} object"),
             Some(KeyType::Hmac(_)) => format!("{class} for HMAC"),
+            // Splitting this name at its capitals would give `CHA_CHA20`.
             Some(KeyType::ChaCha20) => format!("{class} of type CHACHA20"),
-            Some(key) => {
-                format!("{class} of type {}", split_camel_case(&format!("{key:?}"), '_').to_uppercase())
+            Some(key_type) => {
+                format!("{class} of type {}", split_camel_case(&format!("{key_type:?}"), '_').to_uppercase())
             }
         }
     }

@@ -1,5 +1,9 @@
-//! The attribute table (PKCS#11 3.2 section 4), which has the rules of the `standard` profile. Some
-//! attributes can change in only one direction, to prevent known attacks (docs/reference/attacks.md).
+//! The attribute table (PKCS#11 3.2 section 4), which defines the rules of the `standard` profile. `cell.rs`
+//! adapts them to the other profiles.
+//!
+//! Each row of [`RULES`] states which objects have an attribute, whether the template of each function may
+//! specify it, how it can change, and its default. Some attributes can change in only one direction, to
+//! prevent known attacks (docs/reference/attacks.md).
 
 use std::sync::OnceLock;
 
@@ -50,8 +54,8 @@ pub enum Fallback {
     False,
     /// The boolean value true.
     True,
-    /// The default of a usage: true if the profile is `standard` and the key type supports the usage, and
-    /// false otherwise.
+    /// The default of a usage, such as `CKA_SIGN`: true if the profile is `standard` and the key type
+    /// supports the usage, and false otherwise.
     IfSupported,
     /// An empty byte string.
     Empty,
@@ -157,10 +161,13 @@ const SECRET: &[ObjectClass] = &[SecretKey];
 const PAIR: &[ObjectClass] = &[PublicKey, PrivateKey];
 
 // Shorthands for the column `keys`.
+/// An empty list, which matches every key type, and also objects without a key type.
 const ANY: &[Kind] = &[];
 const RSA: &[Kind] = &[Kind::Rsa];
 const EC: &[Kind] = &[Kind::Ec];
+/// The post-quantum keys that have a parameter set.
 const SETS: &[Kind] = &[Kind::ParameterSet];
+/// The keys for hash-based signatures.
 const HASHES: &[Kind] = &[Kind::HashBased];
 const DH: &[Kind] = &[Kind::Dh];
 /// The kinds of keys whose group has a subprime.
@@ -171,7 +178,8 @@ const GROUPS: &[Kind] = &[Kind::Dsa, Kind::Dh, Kind::X942Dh];
 /// The attribute table. An attribute can have several rows, but at most one row applies to any object.
 #[rustfmt::skip]
 pub static RULES: &[Rule] = &[
-    // attribute                    classes      keys  create generate unwrap derive set      copy     fallback
+    // attribute                    classes      keys  create generate unwrap derive set      copy
+    // fallback
     row(A::CLASS,                   ALL,         ANY,  Must,  Same,    Must,  Same,  Fixed,   Fixed,   Absent),
     row(A::TOKEN,                   ALL,         ANY,  May,   May,     May,   May,   Fixed,   Free,    False),
     row(A::PRIVATE,                 CLOSED,      ANY,  May,   May,     May,   May,   Fixed,   Up,      True),
@@ -337,16 +345,16 @@ pub static RULES: &[Rule] = &[
 pub(crate) fn rule(
     attribute: AttributeType,
     class: ObjectClass,
-    key: Option<KeyType>,
+    key_type: Option<KeyType>,
 ) -> Option<&'static Rule> {
-    rules(class, key).find(|rule| rule.attribute == attribute)
+    rules(class, key_type).find(|rule| rule.attribute == attribute)
 }
 
 /// Returns all rows for objects of a class and key type. The selection is cached, because a node iterates
 /// over these rows several times for each new object.
 pub(crate) fn rules(
     class: ObjectClass,
-    key: Option<KeyType>,
+    key_type: Option<KeyType>,
 ) -> impl ExactSizeIterator<Item = &'static Rule> {
     /// The number of cache entries for each class: one for objects without a key type, and one for each
     /// [`Kind`].
@@ -354,7 +362,7 @@ pub(crate) fn rules(
     static CACHE: [[OnceLock<Vec<&Rule>>; ENTRIES_PER_CLASS]; ALL.len()] =
         [const { [const { OnceLock::new() }; ENTRIES_PER_CLASS] }; ALL.len()];
 
-    let kind = key.map(Kind::from_key_type);
+    let kind = key_type.map(Kind::from_key_type);
     let entry = &CACHE[class as usize][kind.map_or(0, |kind| kind as usize + 1)];
     let rows = entry.get_or_init(|| RULES.iter().filter(|rule| rule.applies_to(class, kind)).collect());
     rows.iter().copied()
@@ -365,13 +373,13 @@ pub(crate) fn is_secret(attribute: AttributeType, class: ObjectClass) -> bool {
     HIDDEN.contains(&class) && attribute.is_key_material()
 }
 
-/// Returns whether keys of a type support a usage.
-pub(crate) fn supports_usage(attribute: AttributeType, key: KeyType) -> bool {
-    match key {
+/// Returns whether keys of a type support a usage. `CKA_DERIVE` is never queried, because it's false by
+/// default for every key (PKCS#11 3.2 section 4.8).
+pub(crate) fn supports_usage(attribute: AttributeType, key_type: KeyType) -> bool {
+    match key_type {
         KeyType::Rsa => !matches!(attribute, A::ENCAPSULATE | A::DECAPSULATE),
         KeyType::Aes | KeyType::Des | KeyType::Des2 | KeyType::Des3 => true,
-        // Keys of these types can only derive, and `CKA_DERIVE` is false by default for every key (PKCS#11
-        // 3.2 section 4.8).
+        // Keys of these types can only derive.
         KeyType::EcMontgomery | KeyType::Dh | KeyType::X942Dh | KeyType::Hkdf => false,
         KeyType::MlKem => matches!(attribute, A::ENCAPSULATE | A::DECAPSULATE),
         KeyType::Ec
@@ -390,8 +398,8 @@ pub(crate) fn supports_usage(attribute: AttributeType, key: KeyType) -> bool {
 }
 
 impl Kind {
-    fn from_key_type(key: KeyType) -> Self {
-        match key {
+    fn from_key_type(key_type: KeyType) -> Self {
+        match key_type {
             KeyType::Rsa => Self::Rsa,
             KeyType::Ec | KeyType::EcEdwards | KeyType::EcMontgomery => Self::Ec,
             KeyType::MlKem | KeyType::MlDsa | KeyType::SlhDsa => Self::ParameterSet,
@@ -437,10 +445,10 @@ mod tests {
     fn no_object_has_two_rows_for_an_attribute() {
         let keys = [KeyType::Rsa, KeyType::Ec, KeyType::Aes, KeyType::GenericSecret];
         for class in ObjectClass::ALL {
-            for key in keys.map(Some).into_iter().chain([None]) {
+            for key_type in keys.map(Some).into_iter().chain([None]) {
                 for &attribute in AttributeType::ALL {
-                    let rows = rules(class, key).filter(|rule| rule.attribute == attribute).count();
-                    assert!(rows <= 1, "{attribute} has {rows} rows for {class:?} {key:?}");
+                    let rows = rules(class, key_type).filter(|rule| rule.attribute == attribute).count();
+                    assert!(rows <= 1, "{attribute} has {rows} rows for {class:?} {key_type:?}");
                 }
             }
         }

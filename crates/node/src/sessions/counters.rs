@@ -33,9 +33,13 @@ impl SessionKeys {
         Some(SessionKeyGuard { keys: Arc::clone(self), is_asymmetric })
     }
 
-    /// Returns the total number of session keys, and the number of public and private keys among them.
-    pub(crate) fn count(&self) -> (usize, usize) {
-        (self.total.load(Ordering::Relaxed), self.asymmetric.load(Ordering::Relaxed))
+    pub(crate) fn total_count(&self) -> usize {
+        self.total.load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of public and private session keys.
+    pub(crate) fn asymmetric_count(&self) -> usize {
+        self.asymmetric.load(Ordering::Relaxed)
     }
 }
 
@@ -49,8 +53,8 @@ impl Drop for SessionKeyGuard {
 /// The memory that a node's clients use between their calls, for session objects and for the data of
 /// unfinished operations.
 ///
-/// Connecting needs no credentials, so unauthenticated clients get memory only while less than half of
-/// [`MAX_HELD`] is in use.
+/// Any process can connect without credentials. To keep such a client from starving the users, it gets memory
+/// only while less than half of [`MAX_HELD`] is in use.
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
     used_bytes: AtomicUsize,
@@ -60,22 +64,23 @@ pub(crate) struct Memory {
 #[derive(Debug)]
 pub(crate) struct MemoryReservation {
     memory: Arc<Memory>,
-    bytes: usize,
+    /// The reserved size in bytes.
+    size: usize,
 }
 
 impl Memory {
-    /// Reserves memory for a client.
+    /// Reserves `size` bytes for a client.
     ///
     /// # Errors
     ///
     /// `CKR_DEVICE_MEMORY` if the reservation would exceed the limit.
     pub(crate) fn reserve(
         self: &Arc<Self>,
-        bytes: usize,
+        size: usize,
         is_authenticated: bool,
     ) -> Result<MemoryReservation> {
-        let mut reservation = MemoryReservation { memory: Arc::clone(self), bytes: 0 };
-        reservation.resize(bytes, is_authenticated)?;
+        let mut reservation = MemoryReservation { memory: Arc::clone(self), size: 0 };
+        reservation.resize(size, is_authenticated)?;
         Ok(reservation)
     }
 }
@@ -86,29 +91,32 @@ impl MemoryReservation {
     /// # Errors
     ///
     /// `CKR_DEVICE_MEMORY` if the new size would exceed the limit. The reservation then keeps its old size.
-    pub(crate) fn resize(&mut self, bytes: usize, is_authenticated: bool) -> Result<()> {
+    pub(crate) fn resize(&mut self, size: usize, is_authenticated: bool) -> Result<()> {
         let used_bytes = &self.memory.used_bytes;
 
-        if bytes > self.bytes {
-            let growth = bytes - self.bytes;
+        if size > self.size {
+            let growth = size - self.size;
             let limit = if is_authenticated { MAX_HELD } else { MAX_HELD / 2 };
+
+            // The growth is added first and undone on failure, so that concurrent requests can't both pass
+            // the check.
             let used_before = used_bytes.fetch_add(growth, Ordering::Relaxed);
             if used_before.saturating_add(growth) > limit {
                 used_bytes.fetch_sub(growth, Ordering::Relaxed);
                 return Err(out_of_memory(limit));
             }
-        } else if bytes < self.bytes {
-            used_bytes.fetch_sub(self.bytes - bytes, Ordering::Relaxed);
+        } else if size < self.size {
+            used_bytes.fetch_sub(self.size - size, Ordering::Relaxed);
         }
 
-        self.bytes = bytes;
+        self.size = size;
         Ok(())
     }
 }
 
 impl Drop for MemoryReservation {
     fn drop(&mut self) {
-        self.memory.used_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.memory.used_bytes.fetch_sub(self.size, Ordering::Relaxed);
     }
 }
 

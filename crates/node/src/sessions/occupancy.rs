@@ -1,7 +1,7 @@
 //! Counts the resources that clients use on a node, for the daemon's metrics.
 //!
-//! The module opens and closes sessions without sending a request, so a node knows only the sessions that
-//! have a session object or a multi-part operation on the node.
+//! The PKCS#11 module opens and closes sessions locally, without a request. A node therefore knows only the
+//! sessions that have a session object or a multi-part operation on the node.
 
 use crate::node::Node;
 

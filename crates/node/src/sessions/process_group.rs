@@ -1,4 +1,5 @@
-//! The processes that are connected to a node, with their session objects and multi-part operations.
+//! The processes that are connected to a node, with their session objects and multi-part operations. An
+//! [`InstanceId`] identifies one process.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -15,15 +16,16 @@ use super::occupancy::Occupancy;
 use crate::objects::stored_object::StoredObject;
 use crate::state::Index;
 
-/// A process that loaded the module, and its forked children. All of these processes see the same session
-/// objects.
+/// A process that loaded the PKCS#11 module, and its forked children. All of these processes see the same
+/// session objects.
 ///
 /// A child's session objects are deleted when the child disconnects. The first process's session objects are
 /// deleted when the last process of the group disconnects.
 #[derive(Default)]
 pub(crate) struct ProcessGroup {
     inner: RwLock<Inner>,
-    /// Held while a session object is changed, destroyed or turned into a token object.
+    /// Held while a session object is changed, destroyed or turned into a token object. The last of these
+    /// includes a commit, and the other two must not overlap with it.
     pub(crate) persist_lock: Mutex<()>,
 }
 
@@ -36,12 +38,13 @@ struct Inner {
     /// The multi-part operations by their IDs. The IDs are random, so that an ID from before a restart of the
     /// node doesn't refer to another operation.
     operations: HashMap<u64, Arc<MultiPartOperation>>,
-    /// The keys with `CKA_ALWAYS_AUTHENTICATE` that a session can use once, because the user has just entered
-    /// the password.
+    /// The unused *confirmations*. A confirmation is a context-specific login: the user has entered the
+    /// password again, so the session can use one key with `CKA_ALWAYS_AUTHENTICATE` once.
     confirmations: Vec<(SessionId, Handle)>,
 }
 
 struct SessionObject {
+    /// The session that created the object.
     owner: SessionId,
     object: Arc<StoredObject>,
     /// Counts the object toward the node's limit on keys, if the object is a key.
@@ -58,13 +61,14 @@ pub(crate) struct SessionId {
 
 /// An unfinished encryption, decryption, signature or verification whose data arrives in parts.
 pub(crate) struct MultiPartOperation {
+    /// The session that started the operation.
     pub(crate) owner: SessionId,
     pub(crate) kind: StreamKind,
     /// The crypto user who started the operation. The operation ends if the connection's login changes.
     pub(crate) user: Option<UserName>,
     pub(crate) key: Handle,
     pub(crate) mechanism: MechanismType,
-    /// The maximum length of one part in bytes, under the profile that applied when the operation started.
+    /// The maximum length of one part in bytes, if the profile had such a limit when the operation started.
     pub(crate) max_part_len: Option<usize>,
     /// The cryptographic state and the memory that it uses, or `None` after the operation has ended.
     pub(crate) stream: Mutex<Option<(Stream, MemoryReservation)>>,
@@ -90,7 +94,8 @@ impl ProcessGroup {
         if *count == 0 {
             inner.connections.remove(&hello.instance);
 
-            // The session objects of the group's first process stay available to its children.
+            // Only a child's session objects are deleted here. Those of the group's first process stay
+            // available to its children.
             let is_child = hello.instance != hello.process_group;
             if is_child {
                 inner.remove_objects(|owner, _| owner.instance == hello.instance);
@@ -270,6 +275,7 @@ impl ProcessGroup {
         let mut inner = self.inner.write();
         inner.confirmations.retain(|(owner, _)| *owner != session);
 
+        // Clients can leave confirmations unused, so an earlier one is evicted when the list is full.
         if inner.confirmations.len() >= limits::MAX_OPERATIONS {
             inner.confirmations.remove(0);
         }

@@ -1,4 +1,8 @@
 //! Changes to the cluster's state, and the trait that commits them.
+//!
+//! Commits are optimistic. A node builds a change from its own copy of the state, and lists the record
+//! versions that it has relied on. The commit fails with a conflict if one of these records has changed in
+//! the meantime.
 
 use strongroom_model::{Error, Handle, Role, UserName};
 
@@ -104,11 +108,15 @@ pub enum CommitError {
 }
 
 /// A node's connection to its cluster.
+///
+/// A cluster can span several machines. A *ticket* proves a login to any node, so a logout must reach every
+/// node that may accept the ticket. The methods with default implementations aren't needed by a cluster whose
+/// nodes are always up to date.
 pub trait ClusterHandle: Send + Sync {
     /// Makes a change durable, and applies it to all connected nodes, including this node, before returning.
     ///
     /// The caller must not hold a lock on the node's replica. The commit of a logout doesn't wait for other
-    /// machines: the caller must use [`Self::sync_logout`] for that.
+    /// machines, so the caller must follow it with [`Self::sync_logout`].
     ///
     /// # Errors
     ///
@@ -122,15 +130,15 @@ pub trait ClusterHandle: Send + Sync {
     /// Fails if a new range of handles must be reserved, and the store can't record the reservation.
     fn fresh_handle(&self) -> Result<Handle, Error>;
 
-    /// Returns the cluster's nodes and the membership epoch.
+    /// Returns the cluster's nodes, and the [membership epoch](Self::epoch) of that list.
     fn members(&self) -> (Vec<strongroom_wire::Member>, u64);
 
-    /// Returns the membership epoch, which grows whenever a node is added, moved or removed. The node calls
-    /// this method for each request.
+    /// Returns the membership epoch: the version of the node list, which grows whenever a node is added,
+    /// moved or removed. The node calls this method for each request.
     fn epoch(&self) -> u64;
 
-    /// Returns the number of connected nodes. The node calls this method for each use of a token key, if the
-    /// client has enabled the key availability check.
+    /// Returns the number of connected nodes. If a client requires its token keys to be on two nodes, the
+    /// node calls this method for each use of such a key.
     fn connected_count(&self) -> usize;
 
     /// Returns whether this node receives the cluster's changes. A disconnected node's state may be stale.
@@ -160,11 +168,11 @@ pub trait ClusterHandle: Send + Sync {
         None
     }
 
-    /// Ensures that this node has all earlier logouts that affect a ticket, and that later logouts wait for
-    /// this node. Returns `false` on failure, in which case the node counts as disconnected.
+    /// Ensures that this node can't miss a logout of a ticket: the node receives all earlier logouts, and
+    /// later logouts wait for it. Returns `false` on failure, in which case the node counts as disconnected.
     ///
-    /// The node calls this method for each request with a login. The method is slow only the first time that
-    /// it gets an `_authorization`. The caller must not hold a lock on the node's replica.
+    /// The node calls this method for each request with a login. `_authorization` caches the result, so
+    /// normally only the first call is slow. The caller must not hold a lock on the node's replica.
     fn authorize_ticket(&self, _origin: &TicketOrigin, _authorization: &mut TicketAuthorization) -> bool {
         true
     }
@@ -187,7 +195,7 @@ pub trait ClusterHandle: Send + Sync {
         false
     }
 
-    /// Copies a user's record and the policy to the nodes on which they are stale.
+    /// Copies a user's record and the policy to the nodes that have missed a change of these records.
     ///
     /// # Errors
     ///

@@ -1,7 +1,7 @@
-//! Constraints of a change that concern more than single records, such as limits.
+//! Conditions on the whole state that a change requires, such as a limit on the number of keys.
 //!
-//! The cluster checks the constraints when it orders the change, because other changes may be committed after
-//! a node has built the change.
+//! Other changes may be committed after a node has built its change. The cluster therefore checks the
+//! constraints again at the commit, when the order of the changes is known.
 
 use std::collections::HashMap;
 
@@ -13,10 +13,10 @@ use crate::objects::stored_object::StoredObject;
 /// A condition that must hold after a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommitConstraint {
-    /// No object is owned by this crypto user or shared with the user. Otherwise a later user with the same
-    /// name would get the object.
+    /// No object is owned by this crypto user or shared with the user. Deleting a user requires this, because
+    /// a later user with the same name would get the object.
     NothingOf(UserName),
-    /// No user and no object exists except this record.
+    /// No user and no object exists, except for the record with this key.
     NothingBut(RecordKey),
     /// No object except the one with this handle has all of these attributes.
     Unlike(Handle, Attributes),
@@ -24,7 +24,7 @@ pub enum CommitConstraint {
     AtMost(Counted, usize),
 }
 
-/// A kind of users or objects that a limit counts.
+/// The kind of users or objects that a limit counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Counted {
     /// Users of all roles.
@@ -39,8 +39,8 @@ pub enum Counted {
     Certificates,
 }
 
-/// The users and objects that changes have written, but that the replica doesn't have yet. A deleted record
-/// has the value `None`.
+/// The writes of users and objects that aren't applied to the replica yet. A deleted record has the value
+/// `None`.
 #[derive(Clone, Debug, Default)]
 pub struct Pending(HashMap<RecordKey, Option<Record>>);
 
@@ -55,8 +55,8 @@ impl Pending {
 }
 
 impl CommitConstraint {
-    /// Returns whether the constraint holds once the `earlier` writes, and then the `own` writes of the
-    /// change that has the constraint, are applied to `replica`.
+    /// Returns whether the constraint holds after two sets of writes are applied to `replica`: first the
+    /// writes of `earlier` changes, and then this change's `own` writes.
     pub fn holds(&self, replica: &Replica, earlier: &Pending, own: &Pending) -> bool {
         let state = StateAfterChange { replica, earlier, own };
         match self {
@@ -89,7 +89,7 @@ impl StateAfterChange<'_> {
     }
 
     fn has_user_or_object_except(&self, kept: &RecordKey) -> bool {
-        // `Pending` contains only users and objects.
+        // The pending writes need no filter, because they contain only users and objects.
         if self.writes().any(|(key, record)| record.is_some() && key != kept) {
             return true;
         }
@@ -112,11 +112,13 @@ impl StateAfterChange<'_> {
     fn is_within_limit(&self, counted: Counted, max: usize) -> bool {
         let current = counted.count(self.replica);
 
-        // Usually the limit holds even if every write adds a record, so the writes needn't be inspected.
+        // The limit usually holds even if every write adds a record. In that case the writes needn't be
+        // inspected.
         if current.saturating_add(self.own.0.len()).saturating_add(self.earlier.0.len()) <= max {
             return true;
         }
 
+        // A write that replaces a record counts as both an addition and a removal.
         let mut added = 0;
         let mut removed = 0;
         for (key, record) in self.writes() {

@@ -1,5 +1,9 @@
 //! The records for TLS: the cluster's own key and certificates, and the trust anchors for client
 //! certificates.
+//!
+//! The certificates imitate those of AWS CloudHSM. A new cluster has a certificate signing request, and a
+//! chain of certificates that attests its hardware. The *customer*, who operates the cluster, signs the
+//! request with their own CA.
 
 use std::fmt;
 
@@ -13,31 +17,32 @@ use super::MaskingKeySet;
 pub struct Identity {
     /// The public key, as a SubjectPublicKeyInfo.
     pub public_key_info: Vec<u8>,
-    /// The private key in PKCS#8, sealed under the cluster's masking key and bound to the public key.
-    pub(super) sealed: Vec<u8>,
+    /// The private key in PKCS#8, encrypted under a key derived from the cluster's masking key, and bound to
+    /// the public key.
+    pub(super) sealed_private_key: Vec<u8>,
     /// The certificate signing request (PKCS #10) for the customer to sign.
     pub request: Option<Vec<u8>>,
     /// The certificate that the first HSM's hardware issued for the cluster's key.
     pub hsm: Option<Vec<u8>>,
-    /// The certificate that the service's root CA issued for the hardware.
+    /// The hardware's certificate from the root CA that stands in for AWS.
     pub aws_hardware: Option<Vec<u8>>,
-    /// The certificate that the manufacturer's root CA issued for the hardware.
+    /// The hardware's certificate from the manufacturer's root CA.
     pub manufacturer_hardware: Option<Vec<u8>>,
     /// The certificate that the customer issued for the cluster's key.
     pub cluster: Option<Vec<u8>>,
     /// The certificate of the customer's CA.
     pub trust_anchor: Option<Vec<u8>>,
-    /// The identity that replaces this identity once the customer has issued its certificate.
+    /// During a renewal, the new identity. It replaces this one once the customer has issued its certificate.
     pub next: Option<Box<Self>>,
 }
 
 impl Identity {
     /// Creates an identity without certificates, and seals its private key.
     pub fn new(masking: &SealingKey, public_key_info: Vec<u8>, pkcs8: &Blob) -> Self {
-        let sealed = derive_sealing_key(masking).seal(&public_key_info, pkcs8);
+        let sealed_private_key = derive_sealing_key(masking).seal(&public_key_info, pkcs8);
         Self {
             public_key_info,
-            sealed,
+            sealed_private_key,
             request: None,
             hsm: None,
             aws_hardware: None,
@@ -54,15 +59,17 @@ impl Identity {
     ///
     /// `CKR_DEVICE_ERROR` if the sealed key was modified, or if the masking key belongs to another cluster.
     pub fn private_key(&self, masking: &SealingKey) -> Result<Blob> {
-        derive_sealing_key(masking).open(&self.public_key_info, &self.sealed)
+        derive_sealing_key(masking).open(&self.public_key_info, &self.sealed_private_key)
     }
 
-    /// Returns a copy whose private keys are sealed under the current masking key.
-    pub(super) fn remasked(&self, ring: &MaskingKeySet) -> Result<Self> {
-        let pkcs8 = ring.open(|masking| self.private_key(masking))?;
-        let next = self.next.as_ref().map(|next| next.remasked(ring).map(Box::new)).transpose()?;
-        let sealed = derive_sealing_key(ring.current()).seal(&self.public_key_info, &pkcs8);
-        Ok(Self { sealed, next, ..self.clone() })
+    /// Returns a copy in which this identity's private key, and that of `next`, are sealed under the current
+    /// masking key.
+    pub(super) fn remasked(&self, masking_keys: &MaskingKeySet) -> Result<Self> {
+        let pkcs8 = masking_keys.open(|masking| self.private_key(masking))?;
+        let next = self.next.as_ref().map(|next| next.remasked(masking_keys).map(Box::new)).transpose()?;
+        let sealed_private_key =
+            derive_sealing_key(masking_keys.current()).seal(&self.public_key_info, &pkcs8);
+        Ok(Self { sealed_private_key, next, ..self.clone() })
     }
 
     /// Returns whether the cluster is waiting for the customer to sign its certificate signing request.

@@ -1,4 +1,4 @@
-//! Indexes of objects, so that a search takes the same time among ten objects and ten thousand.
+//! Indexes of objects, so that a search among ten thousand objects is as fast as a search among ten.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
@@ -45,7 +45,8 @@ impl Index {
 
     /// Returns each label and each ID that several objects have, with the handles of those objects.
     pub(crate) fn repeated_names(&self) -> impl Iterator<Item = (AttributeType, &[u8], &BTreeSet<Handle>)> {
-        // Labels and IDs are the only indexed attributes whose values are byte strings.
+        // Matching on byte strings selects the labels and the IDs, because the other indexed attributes are
+        // numbers.
         self.by_value.iter().filter_map(|((attribute, value), handles)| match value {
             Value::Bytes(name) if !name.is_empty() && handles.len() > 1 => {
                 Some((*attribute, &name[..], handles))
@@ -64,6 +65,8 @@ impl Index {
     ) -> Box<dyn Iterator<Item = Handle> + 'a> {
         static NO_HANDLES: BTreeSet<Handle> = BTreeSet::new();
 
+        // If no object has one of the template's values, the empty set is the most selective, and nothing is
+        // returned.
         let handles_by_attribute = INDEXED_ATTRIBUTES.into_iter().filter_map(|attribute| {
             let value = template.get(attribute)?.clone();
             Some(self.by_value.get(&(attribute, value)).unwrap_or(&NO_HANDLES))

@@ -1,8 +1,12 @@
-//! A cluster's masking key, which can be replaced while its nodes run.
+//! A cluster's masking key, which seals (encrypts and authenticates) all of its key material. The key can be
+//! replaced while the cluster's nodes run.
 //!
-//! Objects in memory keep their key material sealed under the key that was current at the time, so previous
-//! masking keys stay here until the cluster is closed. Every record that leaves memory, for the store, a
-//! backup or a clone, passes through [`MaskingKeySet::remask`] first.
+//! Objects in memory keep their key material sealed under the masking key that was current when they were
+//! created or loaded. Previous masking keys are therefore retained until the cluster is closed. Every record
+//! that leaves memory, for the store, a backup or a clone, is first resealed by [`MaskingKeySet::remask`].
+//!
+//! The key for *tickets*, which prove logins, is derived from the masking key. A replacement must not log out
+//! the connected clients, so previous ticket keys stay valid for their logins.
 
 use std::collections::HashSet;
 use std::iter::once;
@@ -26,15 +30,23 @@ pub struct MaskingKeySet {
     current: Arc<SealingKey>,
     previous: Vec<Arc<SealingKey>>,
     /// The key that seals new tickets.
-    pub(crate) tickets: SealingKey,
-    /// The ticket keys of masking keys whose replacement is still in progress. These ticket keys are valid
-    /// for all logins.
-    outgoing_tickets: Vec<SealingKey>,
-    /// The ticket keys of replaced masking keys. These keys may have leaked, so they are valid only for
+    pub(crate) current_ticket_key: SealingKey,
+    /// The ticket keys of masking keys whose replacement is still in progress. They are valid for all logins.
+    outgoing_ticket_keys: Vec<SealingKey>,
+    /// The ticket keys of replaced masking keys. They may have leaked, so they are valid only for
     /// `kept_logins`.
-    previous_tickets: Vec<SealingKey>,
-    /// The logins that stay valid although their tickets are sealed with one of `previous_tickets`.
+    previous_ticket_keys: Vec<SealingKey>,
+    /// The logins that were connected during a replacement. They stay valid although their tickets are sealed
+    /// with one of `previous_ticket_keys`.
     pub(crate) kept_logins: HashSet<LoginId>,
+}
+
+/// The result of [`MaskingKeySet::open_ticket`].
+pub(crate) struct OpenedTicket {
+    pub(crate) body: Blob,
+    /// Whether the ticket was sealed with the ticket key of a replaced masking key. Such a ticket is valid
+    /// only if its login is in [`MaskingKeySet::kept_logins`].
+    pub(crate) is_from_previous_key: bool,
 }
 
 impl MaskingKeys {
@@ -48,8 +60,8 @@ impl MaskingKeys {
         Arc::clone(&self.0.read())
     }
 
-    /// Switches to the keys from the cluster's first record. Masking keys that are already known stay
-    /// available for unsealing.
+    /// Switches to the keys that the cluster has stored: its `current` masking key and the previous keys.
+    /// Masking keys that are already in memory stay available for unsealing.
     ///
     /// # Errors
     ///
@@ -57,40 +69,42 @@ impl MaskingKeys {
     pub fn adopt(&self, current: &Blob, stored: &PreviousKeys) -> Result<()> {
         let outgoing = parse_keys(&stored.masking)?;
         let mut new = MaskingKeySet {
-            outgoing_tickets: outgoing.iter().map(MaskingKeySet::ticket_key).collect(),
-            previous_tickets: parse_keys(&stored.tickets)?,
+            outgoing_ticket_keys: outgoing.iter().map(MaskingKeySet::ticket_key).collect(),
+            previous_ticket_keys: parse_keys(&stored.tickets)?,
             kept_logins: stored.logins.as_chunks().0.iter().copied().collect(),
             ..MaskingKeySet::new(SealingKey::from_bytes(current.clone())?)
         };
 
-        let mut ring = self.0.write();
-        for key in ring.all().cloned().chain(outgoing.into_iter().map(Arc::new)) {
+        // Each known or outgoing masking key becomes a previous key, unless the new set already has it.
+        let mut active = self.0.write();
+        for key in active.all().cloned().chain(outgoing.into_iter().map(Arc::new)) {
             if new.all().all(|known| known.to_bytes() != key.to_bytes()) {
                 new.previous.push(key);
             }
         }
-        *ring = Arc::new(new);
+        *active = Arc::new(new);
         Ok(())
     }
 
-    /// Reseals the key material of all `records` under the current masking key, and returns that key.
+    /// Prepares `records` for a backup: reseals their key material under the current masking key, and returns
+    /// the secret bytes of that key.
     pub fn export<'r>(&self, records: impl Iterator<Item = &'r mut Record>) -> Blob {
-        let ring = self.ring();
+        let keys = self.ring();
         for record in records {
-            ring.remask(record);
+            keys.remask(record);
         }
-        ring.current.to_bytes()
+        keys.current.to_bytes()
     }
 }
 
 impl MaskingKeySet {
     fn new(current: SealingKey) -> Self {
         Self {
-            tickets: Self::ticket_key(&current),
+            current_ticket_key: Self::ticket_key(&current),
             current: Arc::new(current),
             previous: Vec::new(),
-            outgoing_tickets: Vec::new(),
-            previous_tickets: Vec::new(),
+            outgoing_ticket_keys: Vec::new(),
+            previous_ticket_keys: Vec::new(),
             kept_logins: HashSet::new(),
         }
     }
@@ -114,7 +128,8 @@ impl MaskingKeySet {
         open(&self.current).or_else(|error| self.previous.iter().find_map(|key| open(key).ok()).ok_or(error))
     }
 
-    /// Reseals a record's key material under the current key. Returns whether the record has changed.
+    /// Reseals a record's key material under the current key. Returns whether the record was replaced. A
+    /// record that no known key can unseal is left unchanged.
     pub fn remask(&self, record: &mut Record) -> bool {
         let remasked = match record {
             Record::Object(object) => {
@@ -132,14 +147,15 @@ impl MaskingKeySet {
         true
     }
 
-    /// Unseals a ticket. The flag is `true` if a previous key sealed the ticket, which is then valid only if
-    /// its login is in `kept_logins`.
-    pub(crate) fn open_ticket(&self, context: &[u8], sealed: &[u8]) -> Option<(Blob, bool)> {
-        let unrestricted = once(&self.tickets).chain(&self.outgoing_tickets).map(|key| (key, false));
-        let previous = self.previous_tickets.iter().map(|key| (key, true));
+    /// Unseals a ticket, or returns `None` if none of the ticket keys can.
+    pub(crate) fn open_ticket(&self, context: &[u8], sealed: &[u8]) -> Option<OpenedTicket> {
+        let mut unrestricted_keys = once(&self.current_ticket_key).chain(&self.outgoing_ticket_keys);
+        if let Some(body) = unrestricted_keys.find_map(|key| key.open(context, sealed).ok()) {
+            return Some(OpenedTicket { body, is_from_previous_key: false });
+        }
 
-        let mut keys = unrestricted.chain(previous);
-        keys.find_map(|(key, is_previous)| Some((key.open(context, sealed).ok()?, is_previous)))
+        let body = self.previous_ticket_keys.iter().find_map(|key| key.open(context, sealed).ok())?;
+        Some(OpenedTicket { body, is_from_previous_key: true })
     }
 
     /// Returns the current masking key, followed by the previous masking keys.

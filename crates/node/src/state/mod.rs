@@ -1,4 +1,5 @@
-//! The cluster's state: records, changes, and the replica that each node has.
+//! The cluster's state: records, changes, and each node's in-memory copy of the state, which is called a
+//! replica.
 //!
 //! The state is a map from [`RecordKey`] to [`Record`]. A node builds a [`Change`] from its [`Replica`], and
 //! commits the change through the [`ClusterHandle`]. The cluster then sends an [`Update`] to every node.

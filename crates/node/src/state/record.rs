@@ -1,4 +1,7 @@
 //! The records that make up a cluster's state.
+//!
+//! Logins aren't records. A client holds a *ticket*, which is an encrypted proof of its login, and the
+//! records only determine which tickets are no longer valid.
 
 use std::sync::Arc;
 
@@ -21,13 +24,13 @@ pub enum RecordKey {
     Object(Handle),
     /// The last logout of a client process.
     Revocation(InstanceId),
-    /// A quorum token, by the SHA-256 hash of its `approval_data`.
+    /// A quorum token, by the SHA-256 hash of the data that approvers sign.
     Token([u8; 32]),
     /// One node's count of a user's failed logins. Only the `cloudhsm` profile counts on each node.
     Failures(NodeId, Role, UserName),
     /// The cluster's key and certificates. A cluster has at most one such record.
     Identity,
-    /// The rules for client certificates. There's no such record while all clients are accepted.
+    /// The settings for client certificates. This record is missing until one of the settings is changed.
     ClientTrust,
 }
 
@@ -82,12 +85,13 @@ pub struct Policy {
     pub label: String,
     /// The set of rules that the cluster's nodes enforce.
     pub profile: Profile,
-    /// The HSM type, mode and quirks that the cluster imitates with the `cloudhsm` profile.
+    /// The HSM type, the FIPS mode and the optional behaviors (quirks) that the cluster imitates with the
+    /// `cloudhsm` profile.
     pub cloudhsm_options: CloudHsmOptions,
     /// The crypto user who logs in if the PIN contains no user name. Initially this is the first crypto user
     /// that was created.
     pub default_user: Option<UserName>,
-    /// The quorum values for operations of officers, and the lifetimes of quorum tokens.
+    /// The numbers of approvals that officers' operations need, and the lifetimes of quorum tokens.
     pub quorum: QuorumSettings,
     /// Whether the daemon's owner may reset passwords, or `None` for the profile's default.
     pub password_reset: Option<bool>,
@@ -115,18 +119,19 @@ pub struct User {
     /// The login epoch: a random number that is replaced by every change that must invalidate the user's
     /// tickets.
     pub epoch: u64,
-    /// The number of consecutive failed logins, under the profiles whose nodes share one count.
+    /// The number of consecutive failed logins. The `cloudhsm` profile uses [`Record::Failures`] instead.
     pub failures: u32,
     /// The RSA-2048 public key that verifies the user's approvals, as a SubjectPublicKeyInfo in DER. If `mfa`
     /// is set, the key is also the user's second factor.
     pub public_key: Option<Blob>,
     /// Whether a login also requires a signature that `public_key` verifies.
     pub mfa: bool,
-    /// Whether failed logins aren't counted, because the daemon has set a password that can't be guessed.
-    /// Setting another password clears this flag.
+    /// Whether failed logins go uncounted, so that the user is never locked. The daemon sets this flag
+    /// together with a password that can't be guessed. Setting another password clears the flag.
     pub never_locks: bool,
-    /// A random number that distinguishes the user from earlier and later users of the same name, also in
-    /// clones of the cluster. Users that were stored before format 6 have no ID.
+    /// A random number that distinguishes the user from earlier and later users of the same name. It stays
+    /// the same in clusters that are restored from a backup. Users that were stored before format 6 have no
+    /// ID.
     pub id: Option<u64>,
 }
 
@@ -163,8 +168,8 @@ impl QuorumToken {
     }
 }
 
-/// A logout. It invalidates the process's tickets that were issued before the revision that wrote this
-/// record.
+/// A process's logout. It invalidates all of the process's tickets that were issued before this record was
+/// written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revocation {
     /// When the last of the invalidated tickets expires, in seconds since 1970. The record may be deleted

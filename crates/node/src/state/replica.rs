@@ -1,4 +1,7 @@
-//! A replica: the cluster's state in a node's memory, with indexes.
+//! A replica: a node's in-memory copy of the cluster's state, with indexes.
+//!
+//! Each committed change has a number, its *revision*. A record's *version* is the revision that last wrote
+//! it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -23,8 +26,10 @@ pub(crate) struct Versioned<T> {
 }
 
 impl<T: Clone> Versioned<T> {
-    fn as_record(&self, record: impl FnOnce(T) -> Record) -> (Revision, Record) {
-        (self.version, record(self.value.clone()))
+    /// Returns the version, and the value as a [`Record`]. `variant` is the constructor for this kind of
+    /// value.
+    fn to_record(&self, variant: impl FnOnce(T) -> Record) -> (Revision, Record) {
+        (self.version, variant(self.value.clone()))
     }
 }
 
@@ -34,11 +39,14 @@ pub struct Replica {
     pub(super) revision: Revision,
     policy: Option<Versioned<Arc<Policy>>>,
     users: BTreeMap<(Role, UserName), Versioned<Arc<User>>>,
-    /// A sorted map, because freeing 100,000 objects in the random order of a hash map delays the daemon's
-    /// exit.
+    /// The token objects. The map is sorted, because freeing 100,000 objects in the random order of a hash
+    /// map would delay the daemon's exit.
     objects: BTreeMap<Handle, Versioned<Arc<StoredObject>>>,
+    /// The last logout of each client process.
     revocations: HashMap<InstanceId, Versioned<Revocation>>,
+    /// The quorum tokens by their IDs.
     tokens: HashMap<[u8; 32], Versioned<Arc<QuorumToken>>>,
+    /// Each node's own counts of failed logins, which only the `cloudhsm` profile has.
     failures: HashMap<(NodeId, Role, UserName), Versioned<u32>>,
     identity: Option<Versioned<Arc<Identity>>>,
     client_trust: Option<Versioned<Arc<ClientTrust>>>,
@@ -50,8 +58,8 @@ pub struct Replica {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct UnownedUsage {
     pub(crate) count: usize,
-    /// The approximate size of the objects in memory.
-    pub(crate) bytes: usize,
+    /// The approximate size of the objects in memory, in bytes.
+    pub(crate) size: usize,
 }
 
 impl Replica {
@@ -110,30 +118,31 @@ impl Replica {
     /// Returns a record and the revision that last wrote it.
     pub fn get(&self, key: &RecordKey) -> Option<(Revision, Record)> {
         match key {
-            RecordKey::Policy => self.policy.as_ref().map(|entry| entry.as_record(Record::Policy)),
-            RecordKey::User(role, name) => self.user(*role, name).map(|entry| entry.as_record(Record::User)),
+            RecordKey::Policy => self.policy.as_ref().map(|entry| entry.to_record(Record::Policy)),
+            RecordKey::User(role, name) => self.user(*role, name).map(|entry| entry.to_record(Record::User)),
             RecordKey::Object(handle) => {
-                self.objects.get(handle).map(|entry| entry.as_record(Record::Object))
+                self.objects.get(handle).map(|entry| entry.to_record(Record::Object))
             }
             RecordKey::Revocation(instance) => {
-                self.revocations.get(instance).map(|entry| entry.as_record(Record::Revocation))
+                self.revocations.get(instance).map(|entry| entry.to_record(Record::Revocation))
             }
-            RecordKey::Token(id) => self.tokens.get(id).map(|entry| entry.as_record(Record::Token)),
+            RecordKey::Token(id) => self.tokens.get(id).map(|entry| entry.to_record(Record::Token)),
             RecordKey::Failures(node, role, name) => {
-                self.node_failures(*node, *role, name).map(|entry| entry.as_record(Record::Failures))
+                self.node_failures(*node, *role, name).map(|entry| entry.to_record(Record::Failures))
             }
-            RecordKey::Identity => self.identity.as_ref().map(|entry| entry.as_record(Record::Identity)),
+            RecordKey::Identity => self.identity.as_ref().map(|entry| entry.to_record(Record::Identity)),
             RecordKey::ClientTrust => {
-                self.client_trust.as_ref().map(|entry| entry.as_record(Record::ClientTrust))
+                self.client_trust.as_ref().map(|entry| entry.to_record(Record::ClientTrust))
             }
         }
     }
 
     /// Returns all records with their versions, in arbitrary order.
     pub fn records(&self) -> impl Iterator<Item = (RecordKey, Revision, Record)> {
-        // There can be a million objects, so they aren't looked up by key.
+        // There can be a million objects, so they are iterated directly. Only the other records are looked up
+        // by key.
         let objects = self.objects.iter().map(|(handle, entry)| {
-            let (version, record) = entry.as_record(Record::Object);
+            let (version, record) = entry.to_record(Record::Object);
             (RecordKey::Object(*handle), version, record)
         });
         let others = self.non_object_keys().filter_map(|key| {
@@ -161,8 +170,8 @@ impl Replica {
         policy.chain(users).chain(revocations).chain(tokens).chain(failures).chain(identity).chain(trust)
     }
 
-    /// Returns the processes whose logout records can be deleted, because all tickets that were issued before
-    /// the logout have expired.
+    /// Returns the processes whose logout records can be deleted. A record is needed only until all logins
+    /// that it has ended would have expired anyway.
     pub fn expired_revocations(&self, now: u64) -> impl Iterator<Item = InstanceId> {
         self.revocations
             .iter()
@@ -170,7 +179,7 @@ impl Replica {
             .map(|(instance, _)| *instance)
     }
 
-    /// Returns the policy; `None` before the cluster is created.
+    /// Returns the cluster's settings, or `None` before the cluster is created.
     pub fn policy(&self) -> Option<&Arc<Policy>> {
         self.policy.as_ref().map(|record| &record.value)
     }
@@ -233,12 +242,12 @@ impl Replica {
         self.objects.get(&handle)
     }
 
-    /// Returns the revision of a process's last logout, which invalidates the process's earlier tickets.
+    /// Returns the revision of a process's last logout, which ends the process's earlier logins.
     pub(crate) fn revoked_at(&self, instance: InstanceId) -> Option<Revision> {
         self.revocations.get(&instance).map(|record| record.version)
     }
 
-    /// Returns a quorum token by its ID, which is the SHA-256 hash of its `approval_data`.
+    /// Returns a quorum token by its ID, which is the SHA-256 hash of the data that approvers sign.
     pub(crate) fn token(&self, id: &[u8; 32]) -> Option<&Versioned<Arc<QuorumToken>>> {
         self.tokens.get(id)
     }
@@ -248,7 +257,7 @@ impl Replica {
         self.tokens.iter()
     }
 
-    /// Returns how many failed logins a node has counted, under profiles where each node has its own count.
+    /// Returns how many failed logins one node has counted. Only the `cloudhsm` profile counts per node.
     pub(crate) fn node_failures(&self, node: NodeId, role: Role, name: &UserName) -> Option<&Versioned<u32>> {
         self.failures.get(&(node, role, name.clone()))
     }
@@ -266,8 +275,8 @@ impl Replica {
             .map(|((node, ..), record)| (*node, record.version))
     }
 
-    /// Returns the highest count of a user's failed logins on any node, under profiles where each node has
-    /// its own count.
+    /// Returns the highest count of a user's failed logins on any node. Only the `cloudhsm` profile counts
+    /// per node.
     pub(crate) fn max_node_failures(&self, role: Role, name: &UserName) -> u32 {
         let counts =
             self.failure_records(role, name).filter_map(|(node, _)| self.node_failures(node, role, name));
@@ -336,8 +345,8 @@ impl Replica {
             (RecordKey::ClientTrust, Record::ClientTrust(value)) => {
                 self.client_trust = Some(Versioned { version, value });
             }
-            // Records from the store and from other nodes are checked with `Record::fits` before they get
-            // here.
+            // Records from the store and from other nodes are checked with `Record::fits` first, so only a
+            // bug can cause a mismatch.
             (key, _) => unreachable!("a record of another kind under {key:?}"),
         }
     }
@@ -373,14 +382,14 @@ impl UnownedUsage {
     fn add(&mut self, object: &StoredObject) {
         if object.owner.is_none() {
             self.count += 1;
-            self.bytes += object.size();
+            self.size += object.size();
         }
     }
 
     fn subtract(&mut self, object: &StoredObject) {
         if object.owner.is_none() {
             self.count -= 1;
-            self.bytes -= object.size();
+            self.size -= object.size();
         }
     }
 }

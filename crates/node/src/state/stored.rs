@@ -1,4 +1,7 @@
-//! Converts records to and from their stored form, whose structs are defined in [`strongroom_formats`].
+//! Converts records to and from their stored form. [`strongroom_formats`] defines the stored structs, and
+//! converts older formats to them.
+//!
+//! The conversions destructure each struct completely, so that a new field can't be forgotten.
 
 use std::sync::Arc;
 
@@ -106,7 +109,8 @@ impl From<&User> for v2::User {
             failures: *failures,
             public_key: public_key.as_ref().map(|key| key.to_vec()),
             mfa: *mfa,
-            never_locks: never_locks.then_some(true),
+            // The field is omitted if it's false.
+            never_locks: if *never_locks { Some(true) } else { None },
             id: *id,
         }
     }
@@ -182,7 +186,7 @@ impl From<&Identity> for v2::Identity {
     fn from(identity: &Identity) -> Self {
         let Identity {
             public_key_info,
-            sealed,
+            sealed_private_key,
             request,
             hsm,
             aws_hardware,
@@ -194,7 +198,7 @@ impl From<&Identity> for v2::Identity {
 
         Self {
             public_key_info,
-            private_key: sealed,
+            private_key: sealed_private_key,
             request,
             hsm,
             aws_hardware,
@@ -222,7 +226,7 @@ impl From<v2::Identity> for Identity {
 
         Self {
             public_key_info,
-            sealed: private_key,
+            sealed_private_key: private_key,
             request,
             hsm,
             aws_hardware,

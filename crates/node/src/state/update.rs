@@ -1,8 +1,9 @@
-//! Messages that bring a replica from one revision to a later one.
+//! Messages that bring a replica, which is a node's copy of the cluster's state, from one revision to a later
+//! one.
 
 use super::{Committed, Record, RecordKey, Replica, Revision};
 
-/// A record at a revision.
+/// A write or a deletion of a record, and the revision in which it happened.
 #[derive(Clone, Debug)]
 pub struct Written {
     /// The record's key.
@@ -19,8 +20,8 @@ pub struct Written {
 /// changes nothing.
 #[derive(Clone, Debug)]
 pub struct Update {
-    /// The earliest revision that the update can be applied to, or `None` if the update contains the whole
-    /// state.
+    /// The earliest revision that the update can be applied to, or `None` if the update is a snapshot of the
+    /// whole state.
     pub base: Option<Revision>,
     /// The revision of the replica after the update.
     pub to: Revision,

@@ -1,4 +1,4 @@
-//! Activates a cluster by creating its first officer.
+//! Activates a cluster by creating its first officer, who is the user that manages the other users.
 
 use std::sync::Arc;
 
@@ -9,8 +9,9 @@ use crate::access::Caller;
 use crate::state::{Change, Policy, Replica, User};
 
 impl Caller<'_> {
-    /// Sets the password of the unactivated admin, who thereby becomes the officer `admin` (AWS CloudHSM User
-    /// Guide, "Activate the cluster":
+    /// Creates the officer `admin` with a password. CloudHSM describes this as setting the password of the
+    /// *unactivated admin*, a placeholder that a new cluster lists (AWS CloudHSM User Guide, "Activate the
+    /// cluster":
     /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/activate-cluster.html>).
     ///
     /// # Errors
@@ -37,7 +38,9 @@ impl Caller<'_> {
             self.check_not_activated(replica)?;
 
             let mut change = Change::default().and_user(Role::Admin, &officer, None, Some(Arc::clone(&user)));
-            // The policy is missing only if the cluster was created without one.
+
+            // A cluster normally gets its policy record when it's created. If it has none, it gets the
+            // default policy now.
             if replica.policy().is_none() {
                 change = change.and_policy(replica, default_policy.clone());
             }

@@ -10,7 +10,7 @@ use super::ticket::Principal;
 use crate::node::Node;
 use crate::state::LoginId;
 
-/// Maps each authenticated connection of this node to its login.
+/// Maps each authenticated connection of this node to its login, which is represented by a [`Principal`].
 #[derive(Default)]
 pub(crate) struct ConnectedUsers {
     next_id: AtomicU64,
@@ -39,6 +39,7 @@ impl Node {
     /// Returns whether a user has a valid login on a connection to this node. Connections to other nodes
     /// don't count.
     pub fn is_logged_in(&self, role: Role, user: &UserName) -> bool {
+        // The logins are copied, so that their lock is released before the replica is locked.
         let logins: Vec<Principal> = {
             let principals = self.auth.connected_users.principals.lock();
             principals.values().filter(|principal| principal.is_user(role, user)).cloned().collect()
@@ -49,7 +50,8 @@ impl Node {
         logins.iter().any(|login| login.is_valid(&replica) && !login.has_expired(now))
     }
 
-    /// Returns the number of processes whose valid logins are in use on connections to this node.
+    /// Returns the number of valid logins on connections to this node. Connections that share the login of
+    /// one process count once.
     pub(crate) fn login_count(&self) -> usize {
         let logins: Vec<Principal> = self.auth.connected_users.principals.lock().values().cloned().collect();
 
@@ -59,7 +61,7 @@ impl Node {
         valid_logins.map(Principal::instance).collect::<HashSet<_>>().len()
     }
 
-    /// Returns the IDs of the logins on connections to this node.
+    /// Returns the IDs of the logins on connections to this node, without checking that they are still valid.
     pub fn login_ids(&self) -> Vec<LoginId> {
         self.auth.connected_users.principals.lock().values().map(Principal::id).collect()
     }

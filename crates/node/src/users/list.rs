@@ -1,4 +1,7 @@
-//! Lists users, and counts their failed logins.
+//! Lists users, and reads their counts of failed logins.
+//!
+//! A failed login is normally committed to the cluster's state. If the commit fails, the node counts the
+//! login in memory. The sum of the committed and the uncommitted count decides whether a user is locked.
 
 use std::collections::HashMap;
 
@@ -11,9 +14,11 @@ use crate::node::Node;
 use crate::state::Replica;
 
 impl Caller<'_> {
-    /// Lists the users, sorted by role and name. The list ends with the appliance user, and starts with the
-    /// unactivated admin if the cluster isn't activated yet.
+    /// Lists the users, sorted by role and name. As on CloudHSM, the list also has up to two built-in users
+    /// who can't log in. It ends with the appliance user, and starts with the unactivated admin if the
+    /// cluster has no officer yet.
     pub(crate) fn list_users(&self) -> Response {
+        // These counts must be read before the replica is locked.
         let uncommitted = self.node.uncommitted_failures_by_user();
         let replica = self.node.replica.read();
         let max_failures = PasswordLimits::of(replica.profile_settings()).failures;
@@ -24,7 +29,7 @@ impl Caller<'_> {
         }
 
         for (role, name, user) in replica.users() {
-            let failures = self.node.recorded_failures(&replica, role, name)
+            let failures = self.node.committed_failures(&replica, role, name)
                 + uncommitted.get(&(role, name.clone())).copied().unwrap_or(0);
             users.push(UserInfo {
                 name: name.clone(),
@@ -43,7 +48,7 @@ impl Caller<'_> {
 impl Node {
     /// Returns the committed count of a user's consecutive failed logins. With the `cloudhsm` profile each
     /// node has its own count, as on AWS CloudHSM.
-    pub(crate) fn recorded_failures(&self, replica: &Replica, role: Role, name: &UserName) -> u32 {
+    pub(crate) fn committed_failures(&self, replica: &Replica, role: Role, name: &UserName) -> u32 {
         match replica.profile() {
             Profile::CloudHsm => replica.node_failures(self.id, role, name).map_or(0, |count| count.value),
             Profile::Standard | Profile::Strict => {

@@ -1,4 +1,8 @@
 //! Logs users in and out, and counts failed logins in the cluster's state.
+//!
+//! A successful login yields a [`Principal`], which the client receives in encrypted form as a *ticket*. A
+//! ticket is valid until it expires, until its process logs out, or until the user's *login epoch* changes.
+//! The epoch is a random number in the user's record, and is replaced with each new password.
 
 use std::sync::Arc;
 
@@ -18,8 +22,9 @@ use crate::state::{Change, Expect, Record, RecordKey, Replica, Revision, Revocat
 
 /// How long the record of a logout is kept in SoftHSM mode, in seconds.
 ///
-/// The time is short because the daemon starts often in this mode, and reads all records at each start. The
-/// risk is small, because a process that has a ticket also had the PIN.
+/// A ticket becomes valid again when that record is deleted. The time is still kept short, because the daemon
+/// starts often in this mode, and reads all records at each start. The risk is small, because a process that
+/// has a ticket also had the PIN.
 const SOFTHSM_REVOCATION_SECONDS: u64 = 60;
 
 impl Caller<'_> {
@@ -47,6 +52,8 @@ impl Caller<'_> {
     pub(crate) fn logout(&self) -> Result<()> {
         let principal = self.require_login()?;
         let instance = self.session.instance;
+
+        // Normally the record is kept until all tickets that it invalidates have expired.
         let lifetime =
             if self.node.is_softhsm_mode() { SOFTHSM_REVOCATION_SECONDS } else { limits::TICKET_SECONDS };
         let expires = self.node.clock.now() + lifetime;
@@ -54,9 +61,11 @@ impl Caller<'_> {
         self.commit(|replica| {
             let record = Record::Revocation(Revocation { expires });
             let change = Change::of(RecordKey::Revocation(instance), Expect::Anything, Some(record));
-            Ok((change.without_tokens(replica, |token| token.ends_with(instance)), ()))
+            Ok((change.and_delete_tokens(replica, |token| token.is_bound_to(instance)), ()))
         })?;
 
+        // The commit doesn't wait for other machines, but the logout must not return while one of them
+        // accepts the ticket.
         self.node.cluster_handle.sync_logout(Revision::MAX, &principal.origin());
         Ok(())
     }
@@ -97,8 +106,8 @@ impl Caller<'_> {
         Ok(UserName::first_officer())
     }
 
-    /// Checks the caller's password, and allows the session one use of a key with `CKA_ALWAYS_AUTHENTICATE`
-    /// (PKCS#11 3.2 sections 4.10 and 5.6.8).
+    /// Handles a context-specific login: checks the caller's password, and allows the session one use of a
+    /// key with `CKA_ALWAYS_AUTHENTICATE` (PKCS#11 3.2 sections 4.10 and 5.6.8).
     ///
     /// # Errors
     ///
@@ -113,6 +122,8 @@ impl Caller<'_> {
         }
 
         let epoch = self.authenticate(principal.role, &principal.user, password, None)?;
+
+        // Another epoch means that the password has changed since the login, which has therefore ended.
         if epoch != principal.epoch() {
             return Err(ReturnCode::USER_NOT_LOGGED_IN.into());
         }
@@ -133,6 +144,7 @@ impl Caller<'_> {
         password: &[u8],
         signed: Option<&[SignedChallenge]>,
     ) -> Result<u64> {
+        // In SoftHSM mode, the token's data may still be encrypted under the PIN.
         if let Some(host) = self.node.token_host.get() {
             host.unlock(role, password)?;
         }
@@ -143,12 +155,13 @@ impl Caller<'_> {
         drop(replica);
 
         let Some(user) = user else {
+            // A dummy hash makes this case take as long as a wrong password.
             password::verify_dummy(password, self.node.hash_cost);
             return Err(self.wrong_credentials(role, name));
         };
 
-        // This error reveals nothing, because any client can list the users who have a second factor. It
-        // doesn't count as a failed login.
+        // This specific error reveals nothing, because any client can list the users who have a second
+        // factor. The password isn't checked, so the attempt doesn't count as a failed login.
         if user.mfa && signed.is_none() {
             return Err(second_factor_required(role, name));
         }
@@ -169,14 +182,15 @@ impl Caller<'_> {
         }
         self.record_success(&attempt, role, name, max_failures)?;
 
-        // A failure doesn't reject the login, because the next login retries the upgrade.
+        // The login succeeds even if the upgrade fails, because the next login retries the upgrade.
         if let Err(error) = self.upgrade_hash(role, name, &user, password) {
             tracing::warn!(user = %name, %role, "the fast password hash can't be replaced yet: {error}");
         }
         Ok(user.epoch)
     }
 
-    /// Registers a login with the throttle, which may wait for concurrent logins of the same user.
+    /// Registers a login attempt with the throttle. The call waits if the user's concurrent attempts could
+    /// together exceed the limit on failures.
     ///
     /// # Errors
     ///
@@ -189,13 +203,14 @@ impl Caller<'_> {
         max_failures: u32,
     ) -> Result<LoginAttempt<'_>> {
         let attempt = self.node.auth.login_throttle.start(role, name, epoch, max_failures, || {
-            self.node.recorded_failures(&self.node.replica.read(), role, name)
+            self.node.committed_failures(&self.node.replica.read(), role, name)
         });
         if let Some(attempt) = attempt {
             return Ok(attempt);
         }
 
-        self.commit_pending_failures(role, name, epoch);
+        // The user is locked.
+        self.retry_uncommitted_failures(role, name, epoch);
         Err(self.user_locked(&self.node.replica.read(), role, name))
     }
 
@@ -225,15 +240,16 @@ impl Caller<'_> {
         self.verify_challenge(ChallengeKind::Login, role, name, &key, signed).is_ok()
     }
 
-    /// Replaces a password hash that has a lower cost than this node's hashes, such as a hash from the backup
-    /// of a temporary cluster. The login epoch doesn't change, so the user's tickets stay valid.
+    /// Rehashes the password if its stored hash has a lower cost than this node uses, for example because it
+    /// came from the backup of a temporary cluster. The login epoch doesn't change, so the user's tickets
+    /// stay valid.
     fn upgrade_hash(&self, role: Role, name: &UserName, verified: &User, password: &[u8]) -> Result<()> {
         let Some(new_hash) = password::rehash(password, &verified.password, self.node.hash_cost)? else {
             return Ok(());
         };
 
-        // With the `cloudhsm` profile, a node that misses the change would keep a stale record until an
-        // officer replicates the user.
+        // With the `cloudhsm` profile, a disconnected node would miss the change, and keep the old record
+        // until an officer replicates the user. The upgrade is therefore postponed to a later login.
         let leaves_stale_record =
             self.node.profile() == Profile::CloudHsm && self.node.cluster_handle.has_disconnected_nodes();
         if leaves_stale_record || self.extras.is_dry_run {
@@ -259,17 +275,18 @@ impl Caller<'_> {
         name: &UserName,
         max_failures: u32,
     ) -> Result<()> {
-        let recorded = self.node.recorded_failures(&self.node.replica.read(), role, name);
-        if recorded >= max_failures {
+        let committed = self.node.committed_failures(&self.node.replica.read(), role, name);
+        if committed >= max_failures {
             return Err(self.user_locked(&self.node.replica.read(), role, name));
         }
-        if recorded == 0 && attempt.uncommitted() == 0 {
+        // Usually there's nothing to reset, so a login needs no commit.
+        if committed == 0 && attempt.uncommitted() == 0 {
             return Ok(());
         }
 
         let _commit_lock = attempt.lock_commits();
         let reset = self.commit_if_possible(|replica| {
-            let count = self.node.recorded_failures(replica, role, name);
+            let count = self.node.committed_failures(replica, role, name);
             if count >= max_failures {
                 return Err(self.user_locked(replica, role, name));
             }
@@ -282,7 +299,8 @@ impl Caller<'_> {
         match reset {
             Ok(()) => attempt.set_uncommitted(0),
             Err(error) if rejects_login(&error) => return Err(error),
-            // The login can succeed, because a count that stays too high only locks the user earlier.
+            // The login succeeds anyway. That is safe, because a count that stays too high only locks the
+            // user earlier.
             Err(error) => {
                 tracing::warn!(user = %name, %role, "the count of failed logins can't be reset: {error}");
             }
@@ -290,7 +308,8 @@ impl Caller<'_> {
         Ok(())
     }
 
-    /// Counts a failed login in the cluster's state, or in memory if the commit fails.
+    /// Counts a failed login in the cluster's state, or in memory if the commit fails. Returns an error only
+    /// if the user was locked, deleted or given a new password in the meantime.
     fn record_failure(
         &self,
         attempt: &LoginAttempt<'_>,
@@ -299,10 +318,12 @@ impl Caller<'_> {
         max_failures: u32,
     ) -> Result<()> {
         let _commit_lock = attempt.lock_commits();
+
+        // This commit also includes the earlier failures that are counted only in memory.
         let uncommitted = attempt.uncommitted().saturating_add(1);
 
         let committed = self.commit_if_possible(|replica| {
-            let count = self.node.recorded_failures(replica, role, name);
+            let count = self.node.committed_failures(replica, role, name);
             if count >= max_failures {
                 return Err(self.user_locked(replica, role, name));
             }
@@ -326,13 +347,13 @@ impl Caller<'_> {
 
     /// Retries the commit of failed logins that are counted only in memory, so that a locked user stays
     /// locked when the node restarts.
-    fn commit_pending_failures(&self, role: Role, name: &UserName, epoch: u64) {
+    fn retry_uncommitted_failures(&self, role: Role, name: &UserName, epoch: u64) {
         let Some(attempt) = self.node.auth.login_throttle.start_commit(role, name, epoch) else { return };
         let _commit_lock = attempt.lock_commits();
         let uncommitted = attempt.uncommitted();
 
         let committed = self.commit_if_possible(|replica| {
-            let count = self.node.recorded_failures(replica, role, name).saturating_add(uncommitted);
+            let count = self.node.committed_failures(replica, role, name).saturating_add(uncommitted);
             Ok((self.failure_count_change(replica, &attempt, role, name, count)?, ()))
         });
 
@@ -366,7 +387,8 @@ impl Caller<'_> {
             return Ok(Change::default().and_user(role, name, Some(user), Some(updated.into())));
         }
 
-        // With the `cloudhsm` profile, each node has a record of its own, which is deleted at a count of 0.
+        // With the `cloudhsm` profile, each node has its own record of the count. A count of 0 deletes that
+        // record.
         let node = self.node.id;
         let old = replica.node_failures(node, role, name);
         let expect = old.map_or(Expect::Absent, |old| Expect::Version(old.version));
@@ -378,13 +400,14 @@ impl Caller<'_> {
     fn new_principal(&self, role: Role, name: &UserName, epoch: u64) -> Result<Principal> {
         let earlier_login = self.extras.earlier_login;
         if earlier_login != EarlierLogin::None {
-            // A ticket with a revision before the process's last logout would be invalid on all other
-            // machines.
+            // The process may have logged out on another machine, and this node may not have that logout yet.
+            // The new ticket would then be older than the logout, and the other machines would reject it.
             self.require_logouts()?;
         }
 
-        // The next logout also invalidates an earlier ticket that is still valid. Any machine may have issued
-        // that ticket, so the logout must wait for all machines.
+        // A logout normally waits only for the machines that it knows to accept the ticket. If the process
+        // may still hold an earlier ticket, its logout invalidates that one too. Any machine may have issued
+        // it, so `None` makes the logout wait for all machines.
         let machine = match earlier_login {
             EarlierLogin::MayHold => None,
             EarlierLogin::None | EarlierLogin::Ended => self.node.cluster_handle.machine(),
@@ -408,7 +431,7 @@ impl Caller<'_> {
     fn user_locked(&self, replica: &Replica, role: Role, name: &UserName) -> Error {
         let user = describe_user(role, name);
         let cluster = self.node.cluster_name();
-        let advice = replica.unlock_commands(cluster, role, "");
+        let advice = replica.short_unlock_advice(cluster, role);
         Error::new(
             ReturnCode::PIN_LOCKED,
             format!("{user} is locked after too many wrong passwords in cluster {cluster}: {advice}"),
@@ -417,8 +440,8 @@ impl Caller<'_> {
 }
 
 impl Node {
-    /// If a logout has invalidated a login, waits until no node accepts the login's ticket. A response must
-    /// not reveal the logout earlier.
+    /// If a logout has invalidated a login, waits until no node accepts the login's ticket. Otherwise a
+    /// client could learn of the logout here, and still use the ticket on another node.
     pub(crate) fn wait_for_logout(&self, principal: &Principal) {
         let logout = principal.logout_revision(&self.replica.read());
         if let Some(revision) = logout {
@@ -427,8 +450,8 @@ impl Node {
     }
 }
 
-/// Returns whether the commit of a failure count was rejected because of the user's state, as opposed to a
-/// failure of the cluster.
+/// Returns whether the commit of a failure count has failed because the user was locked, deleted or given a
+/// new password. Other errors are failures of the cluster.
 fn rejects_login(error: &Error) -> bool {
     matches!(error.code, ReturnCode::PIN_LOCKED | ReturnCode::PIN_INCORRECT)
 }

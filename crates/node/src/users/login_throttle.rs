@@ -1,5 +1,9 @@
-//! Enforces the limit on failed logins in the two cases where the committed count isn't enough: when many
-//! logins arrive at once, and when the node can't commit the count (docs/reference/attacks.md, A19).
+//! Enforces the limit on failed logins where the count in the cluster's state isn't enough
+//! (docs/reference/attacks.md, A19). There are two such cases:
+//!
+//! - Many logins arrive at once. They would all pass the limit before the first failure is counted, so the
+//!   throttle makes some of them wait.
+//! - The node can't commit the count. The throttle then counts the failures in memory.
 
 use std::collections::HashMap;
 
@@ -21,12 +25,12 @@ type UserKey = (Role, UserName);
 /// The counts of one user. Only existing users get an entry, so clients can't make the map grow.
 #[derive(Clone, Copy, Default)]
 struct LoginCounts {
-    /// The login epoch that `uncommitted` applies to. A new password changes the epoch, which resets the
-    /// count.
+    /// The user's login epoch, which identifies the password that `uncommitted` applies to. A new password
+    /// resets the count.
     epoch: u64,
-    /// The failed logins that the node couldn't commit.
+    /// The number of failed logins that the node couldn't commit.
     uncommitted: u32,
-    /// The logins that the node is checking.
+    /// The number of logins that the node is checking.
     in_progress: u32,
 }
 
@@ -40,15 +44,15 @@ pub(super) struct LoginAttempt<'a> {
 impl LoginThrottle {
     /// Starts a login, or returns `None` if the user is locked.
     ///
-    /// The call blocks while the user's logins in progress would reach `max_failures` if all of them failed.
-    /// `recorded_failures` returns the committed count of failed logins.
+    /// Each login in progress might fail. The call therefore blocks while these logins and the earlier
+    /// failures add up to `max_failures`. `committed_failures` returns the committed count of failed logins.
     pub(super) fn start(
         &self,
         role: Role,
         name: &UserName,
         epoch: u64,
         max_failures: u32,
-        recorded_failures: impl Fn() -> u32,
+        committed_failures: impl Fn() -> u32,
     ) -> Option<LoginAttempt<'_>> {
         let user_key = (role, name.clone());
         let mut all_counts = self.counts.lock();
@@ -60,7 +64,7 @@ impl LoginThrottle {
                 counts.uncommitted = 0;
             }
 
-            let failures = recorded_failures().saturating_add(counts.uncommitted);
+            let failures = committed_failures().saturating_add(counts.uncommitted);
             if failures.saturating_add(counts.in_progress) < max_failures {
                 counts.in_progress += 1;
                 return Some(LoginAttempt { throttle: self, user_key, epoch });
@@ -90,8 +94,8 @@ impl LoginThrottle {
 
     /// Returns the number of a user's failed logins in `epoch` that aren't committed.
     ///
-    /// The caller must not hold a lock on the replica, because [`Self::start`] takes the two locks in the
-    /// opposite order.
+    /// The caller must not hold a lock on the replica. [`Self::start`] locks the replica while it holds the
+    /// lock on the counts, so the opposite order could deadlock.
     pub(crate) fn uncommitted(&self, role: Role, name: &UserName, epoch: u64) -> u32 {
         let all_counts = self.counts.lock();
         let counts = all_counts.get(&(role, name.clone())).filter(|counts| counts.epoch == epoch);

@@ -1,4 +1,7 @@
 //! Creates and deletes users, and changes their passwords.
+//!
+//! An *officer* manages users, and a *crypto user* owns keys. A user can register a public key, which
+//! verifies the user's quorum approvals, and can also be the second factor of a login.
 
 use std::sync::Arc;
 
@@ -10,11 +13,30 @@ use super::permissions::Permission;
 use crate::access::Caller;
 use crate::cluster_limits::ClusterLimit;
 use crate::keys::sharing::has_enough_approvers;
-use crate::quorum::{Approved, check_approvers_without, check_officers_without};
+use crate::quorum::{Approved, check_key_removable, check_user_deletable};
 use crate::state::{Change, CommitConstraint, Expect, Policy, Record, RecordKey, Replica, User};
 
-/// The maximum number of keys that the deletion of a user unshares. The limit keeps the change small.
+/// The maximum number of keys that can be shared with a user who is deleted. The deletion rewrites each of
+/// these keys, so the limit keeps its change small.
 const MAX_UNSHARED_KEYS: usize = 4096;
+
+/// Who changes a password.
+#[derive(Clone, Copy)]
+pub(super) enum ChangedBy {
+    /// The user to whom the password belongs. `epoch` is the user's login epoch at the authentication. A new
+    /// password replaces the epoch, so it shows whether another request has set a password in the meantime.
+    User { epoch: u64 },
+    /// An officer other than that user.
+    Officer,
+}
+
+/// Whether the client has requested that a password change also remove the user's public key and second
+/// factor.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Deregistration {
+    Requested,
+    NotRequested,
+}
 
 impl Caller<'_> {
     pub(crate) fn create_user(&self, login: &Login) -> Result<Response> {
@@ -34,14 +56,14 @@ impl Caller<'_> {
         let user = Arc::new(User::with_password(&login.password, self.node.hash_cost)?);
         self.commit(|replica| {
             let approval = self.check_officer_approval(replica, Service::User)?;
-            let change = self.new_user(replica, role, name, &user)?;
+            let change = self.user_creation_change(replica, role, name, &user)?;
             Ok((change.with_approval(approval), ()))
         })?;
         Ok(Response::Done)
     }
 
     /// Checks the name and the limit on users, and returns the change that creates a user.
-    pub(crate) fn new_user(
+    pub(crate) fn user_creation_change(
         &self,
         replica: &Replica,
         role: Role,
@@ -52,7 +74,8 @@ impl Caller<'_> {
         let limit = ClusterLimit::users(replica.profile_settings());
         limit.check(replica, 1)?;
 
-        // A concurrent request could create a user with the same name and the other role.
+        // Names must be unique across roles, so the commit fails if a concurrent request takes the name for
+        // the other role.
         let other_role = if role == Role::Admin { Role::CryptoUser } else { Role::Admin };
         let change = Change::default()
             .and_user(role, name, None, Some(Arc::clone(user)))
@@ -76,12 +99,12 @@ impl Caller<'_> {
             if role == Role::Admin && officer_count == 1 {
                 return Err(prohibited("the last officer can't be deleted: create another officer first"));
             }
-            let checks = check_officers_without(replica, role, name)?;
+            let checks = check_user_deletable(replica, role, name)?;
 
             let mut change = Change::default()
                 .and_user(role, name, Some(user), None)
-                .without_failures(replica, role, name)
-                .without_tokens(replica, |token| token.is_requested_by(role, name));
+                .and_delete_failures(replica, role, name)
+                .and_delete_tokens(replica, |token| token.is_requested_by(role, name));
             change.checks.extend(checks);
 
             if role == Role::CryptoUser {
@@ -94,8 +117,7 @@ impl Caller<'_> {
     }
 
     /// Sets the password of the user whom `login` names, or of the caller if `login` has no name.
-    /// `deregister` also removes the user's second factor and approver's key.
-    pub(crate) fn change_password(&self, login: &Login, deregister: bool) -> Result<Response> {
+    pub(crate) fn change_password(&self, login: &Login, deregistration: Deregistration) -> Result<Response> {
         let principal = self.require_login()?;
         let (role, name) = match &login.user {
             Some(name) => (login.role, name),
@@ -104,36 +126,42 @@ impl Caller<'_> {
         let is_own = principal.is_user(role, name);
 
         self.check_new_password(&login.password)?;
-        if !is_own || deregister {
+
+        // A change of one's own password doesn't depend on the policy. The other changes depend on its quorum
+        // values.
+        if !is_own || deregistration == Deregistration::Requested {
             self.check_policy_not_stale()?;
         }
         if !is_own {
             self.check_logged_out(role, name)?;
         }
 
-        let own_epoch = if is_own { Some(principal.epoch()) } else { None };
-        self.replace_password(role, name, &login.password, own_epoch, deregister)?;
+        let changed_by =
+            if is_own { ChangedBy::User { epoch: principal.epoch() } } else { ChangedBy::Officer };
+        self.replace_password(role, name, &login.password, changed_by, deregistration)?;
         Ok(Response::Done)
     }
 
-    /// Sets a password, which invalidates the user's tickets.
+    /// Sets a password, which ends all of the user's logins.
     ///
-    /// If users change their own password, `own_epoch` is the login epoch in which they were authenticated.
-    /// The change then fails if another password was set in the meantime.
+    /// If users change their own password, the change fails if another password was set since their
+    /// authentication.
     ///
-    /// An officer's change also unlocks the user. If the officer changes another user's password, that user
-    /// loses the second factor, and with it the approver's key. `deregister` removes both in any case.
+    /// A change by an officer also unlocks the user. If the password is another user's, that user loses the
+    /// second factor together with its public key. A requested deregistration removes the key even if it
+    /// isn't a second factor.
     pub(super) fn replace_password(
         &self,
         role: Role,
         name: &UserName,
         password: &[u8],
-        own_epoch: Option<u64>,
-        deregister: bool,
+        changed_by: ChangedBy,
+        deregistration: Deregistration,
     ) -> Result<()> {
-        let fresh = User::with_password(password, self.node.hash_cost)?;
-        let is_own = own_epoch.is_some();
-        let unlocks = !is_own || Permission::ManageUsers.is_granted(Some(role), self.profile);
+        let new_credentials = User::with_password(password, self.node.hash_cost)?;
+        let is_own = matches!(changed_by, ChangedBy::User { .. });
+        let is_officer = Permission::ManageUsers.is_granted(Some(role), self.profile);
+        let unlocks = !is_own || is_officer;
 
         self.commit(|replica| {
             let approval = if is_own {
@@ -142,38 +170,41 @@ impl Caller<'_> {
                 self.check_officer_approval(replica, Service::User)?
             };
             let old = existing_user(replica, role, name)?;
-            if own_epoch.is_some_and(|epoch| epoch != old.value.epoch) {
+            if let ChangedBy::User { epoch } = changed_by
+                && epoch != old.value.epoch
+            {
                 let message = format!(
                     "the password of {role} {name} was changed by another request: try again with the new one"
                 );
                 return Err(Error::new(ReturnCode::PIN_INCORRECT, message));
             }
 
-            let removes_key = deregister || (!is_own && old.value.mfa);
-            let checks = if removes_key { check_approvers_without(replica, role, name)? } else { Vec::new() };
+            let removes_key = deregistration == Deregistration::Requested || (!is_own && old.value.mfa);
+            let checks = if removes_key { check_key_removable(replica, role, name)? } else { Vec::new() };
             let user = User {
                 failures: if unlocks { 0 } else { old.value.failures },
                 public_key: if removes_key { None } else { old.value.public_key.clone() },
                 mfa: old.value.mfa && !removes_key,
                 id: old.value.id,
-                ..fresh.clone()
+                ..new_credentials.clone()
             };
 
             let mut change = Change::default()
                 .and_user(role, name, Some(old), Some(Arc::new(user)))
-                .without_tokens(replica, |token| token.is_requested_by(role, name));
+                .and_delete_tokens(replica, |token| token.is_requested_by(role, name));
             change.checks.extend(checks);
             if unlocks {
-                change = change.without_failures(replica, role, name);
+                change = change.and_delete_failures(replica, role, name);
             }
             Ok((change.with_approval(approval), ()))
         })
     }
 
-    /// Checks that a user isn't logged in, because CloudHSM doesn't delete or change such a user. The other
-    /// profiles have no such rule.
+    /// With the `cloudhsm` profile, checks that a user isn't logged in, because CloudHSM doesn't delete or
+    /// change such a user.
     ///
-    /// Logins on disconnected nodes aren't detected. The user's tickets become invalid there instead.
+    /// A login on a disconnected node isn't detected, and so doesn't prevent the change. The change then ends
+    /// that login.
     fn check_logged_out(&self, role: Role, name: &UserName) -> Result<()> {
         if self.node.profile() == Profile::CloudHsm
             && (self.node.is_logged_in(role, name) || self.node.cluster_handle.is_logged_in(role, name))
@@ -186,8 +217,8 @@ impl Caller<'_> {
     }
 }
 
-/// Unshares all keys from a crypto user who is being deleted, so that a later user with the same name doesn't
-/// get them.
+/// Extends the `change` that deletes a crypto user, so that it also unshares all keys from that user.
+/// Otherwise a later user with the same name would get them.
 ///
 /// # Errors
 ///
@@ -219,10 +250,12 @@ fn revoke_object_access(replica: &Replica, mut change: Change, name: &UserName) 
         change = change.and(RecordKey::Object(handle), Expect::Version(record.version), Some(unshared));
     }
 
+    // The constraint fails the commit if the user gets another object in the meantime.
     Ok(change.with_constraint(CommitConstraint::NothingOf(name.clone())))
 }
 
-/// If the `deleted` crypto user is the default user, makes the first remaining crypto user the default.
+/// If the `deleted` crypto user is the default user, who logs in with a PIN that has no name, extends the
+/// `change` so that the first remaining crypto user becomes the default.
 fn replace_default_user(replica: &Replica, change: Change, deleted: &UserName) -> Change {
     let Some(policy) = replica.policy() else { return change };
     if policy.default_user.as_ref() != Some(deleted) {

@@ -1,5 +1,5 @@
-//! Registers and removes users' public keys. A user signs approvals with the private key, and can also use
-//! that key as the second factor of a login.
+//! Registers and removes users' public keys. A user has at most one such key. It verifies the user's quorum
+//! approvals, and with multi-factor authentication (MFA) it's also the second factor of a login.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use strongroom_wire::{ChallengeKind, OwnKey, Response};
 use super::existing_user;
 use super::ticket::Principal;
 use crate::access::Caller;
-use crate::quorum::{Approved, check_approvers_without};
+use crate::quorum::{Approved, check_key_removable};
 use crate::state::{Change, Replica, User};
 
 impl Caller<'_> {
@@ -20,7 +20,8 @@ impl Caller<'_> {
         let role = principal.role;
         let name = &principal.user;
 
-        // If the key is also the user's second factor, only `change_mfa` may replace it.
+        // If the key is also the user's second factor, only `change_mfa` may replace it. The commit below
+        // repeats this check, because the record may change in the meantime.
         if self.node.replica.read().user(role, name).is_some_and(|user| user.value.mfa) {
             return Err(key_is_second_factor());
         }
@@ -40,8 +41,8 @@ impl Caller<'_> {
         Ok(Response::Done)
     }
 
-    /// Sets a user's second factor. If `key` is `None`, removes the second factor together with the
-    /// approver's key. Users can do both for themselves, and an officer can also remove another user's key.
+    /// Sets a user's public key, and makes it the second factor. If `key` is `None`, removes the key and the
+    /// second factor. Users can do both for themselves, and an officer can also remove another user's key.
     pub(crate) fn change_mfa(&self, role: Role, name: &UserName, key: Option<&OwnKey>) -> Result<Response> {
         let is_own = self.require_login()?.is_user(role, name);
         self.check_policy_not_stale()?;
@@ -60,7 +61,7 @@ impl Caller<'_> {
                 Vec::new()
             } else {
                 check_has_key(&user.value, role, name)?;
-                check_approvers_without(replica, role, name)?
+                check_key_removable(replica, role, name)?
             };
 
             let updated = User { public_key: key.clone(), mfa: key.is_some(), ..(*user.value).clone() };
@@ -81,7 +82,7 @@ impl Caller<'_> {
     }
 }
 
-/// Checks that a user has a second factor or an approver's key that can be removed.
+/// Checks that a user has a second factor or a public key that can be removed.
 fn check_has_key(user: &User, role: Role, name: &UserName) -> Result<()> {
     if !user.mfa && user.public_key.is_none() {
         let message =

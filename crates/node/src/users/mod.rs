@@ -1,6 +1,7 @@
 //! Users: login, permissions and management.
 //!
-//! This file has the checks and the builders of changes that the handlers in the submodules share.
+//! This file has the helpers that the submodules share: checks of names and passwords, and methods that add
+//! users' records to a [`Change`].
 
 mod activate;
 mod connected_users;
@@ -25,6 +26,7 @@ use crate::state::{Change, Expect, Policy, Record, RecordKey, Replica, User, Ver
 
 pub(crate) use connected_users::{ConnectedUsers, ConnectionId};
 pub(crate) use login_throttle::LoginThrottle;
+pub(crate) use manage::Deregistration;
 pub use password_limits::{PasswordLengthError, PasswordLimits};
 
 /// The name of the appliance user, which CloudHSM's nodes use to copy state between each other. In Strongroom
@@ -43,10 +45,11 @@ pub(crate) struct NodeAuthState {
 }
 
 impl Caller<'_> {
-    /// Checks that neither the policy nor the caller's user record is stale on this node.
+    /// Checks that this node hasn't missed a change of the cluster's policy record, or of the caller's user
+    /// record.
     ///
-    /// A node with stale records would change the whole cluster by outdated rules. For example, the node
-    /// might require too few approvals, or serve a deleted officer (docs/reference/attacks.md, A34).
+    /// Otherwise the node would apply outdated rules to a change of the whole cluster. For example, it might
+    /// require too few approvals, or serve a deleted officer (docs/reference/attacks.md, A34).
     pub(crate) fn check_policy_not_stale(&self) -> Result<()> {
         let principal = self.require_login()?;
         let own_key = RecordKey::User(principal.role, principal.user.clone());
@@ -109,8 +112,8 @@ impl Change {
         }
     }
 
-    /// Deletes the counts of a user's failed logins that the nodes keep separately.
-    fn without_failures(mut self, replica: &Replica, role: Role, name: &UserName) -> Self {
+    /// Adds the deletion of each node's own count of a user's failed logins.
+    fn and_delete_failures(mut self, replica: &Replica, role: Role, name: &UserName) -> Self {
         for (node, version) in replica.failure_records(role, name) {
             self = self.and(RecordKey::Failures(node, role, name.clone()), Expect::Version(version), None);
         }

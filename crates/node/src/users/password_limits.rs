@@ -25,10 +25,12 @@ impl PasswordLimits {
                 failures: limits::MAX_LOGIN_FAILURES,
             },
             // The lengths are from "AWS CloudHSM Quotas" in the AWS CloudHSM User Guide
-            // (https://github.com/awsdocs/aws-cloudhsm-user-guide). A user is locked after more than 5 failures
+            // (https://github.com/awsdocs/aws-cloudhsm-user-guide).
+            // A user is locked after more than 5 failures, so the sixth failure locks the user
             // ("login": https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-login.html).
             Profile::CloudHsm => {
-                Self { min: if settings.has(Quirk::LongPasswords) { 8 } else { 7 }, max: 32, failures: 6 }
+                let min = if settings.has(Quirk::LongPasswords) { 8 } else { 7 };
+                Self { min, max: 32, failures: 6 }
             }
         }
     }
@@ -45,6 +47,8 @@ impl PasswordLimits {
             return Ok(());
         }
 
+        // `Quirk::LongPasswords` is an optional rule that raises the minimum by one byte. If only this rule
+        // rejects the password, the message explains how to turn it off.
         let is_caused_by_quirk = settings.has(Quirk::LongPasswords) && length + 1 == min as usize;
         Err(PasswordLengthError { min, max, is_caused_by_quirk })
     }

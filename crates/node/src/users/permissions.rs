@@ -25,25 +25,26 @@ pub(crate) enum Permission {
     Authenticate,
     /// Create the first officer.
     InitializeCluster,
-    /// Renew or end one's login.
-    KeepLogin,
+    /// Renew or end one's own login.
+    ManageOwnLogin,
     /// Change one's own password.
     ChangeOwnPassword,
-    /// Register or remove one's own key as approver or second factor.
+    /// Register or remove one's own public key, which verifies approvals and can be a second factor.
     RegisterOwnKey,
-    /// Register a key for another user.
+    /// Register a public key for another user. No role has this permission. It exists so that such a request
+    /// gets a specific error message.
     RegisterOthersKey,
     /// Create, change, unlock, delete and replicate users.
     ManageUsers,
-    /// Set quorum values and the lifetimes of quorum tokens.
+    /// Set the numbers of approvals that officers' operations need, and the lifetimes of quorum tokens.
     SetQuorum,
     /// Read whether clients must have certificates.
     ReadMtlsEnforcement,
     /// Set which clients the cluster accepts.
     SetClientTrust,
-    /// Request a quorum token for an operation of officers.
+    /// Request a quorum token, which approvers sign, for an officer's operation.
     RequestOfficerToken,
-    /// Request a quorum token for a key.
+    /// Request a quorum token for an operation on a key.
     RequestKeyToken,
     /// List and delete one's own quorum tokens.
     ManageOwnTokens,
@@ -69,9 +70,10 @@ pub(crate) enum Permission {
     UseKeys,
     /// Share keys, and create shared or quorum-protected keys.
     ShareKeys,
-    /// Transfer one's own masked keys to a clone of the cluster.
+    /// Transfer one's own keys, in encrypted form, to a cluster that was restored from a backup of this one,
+    /// or vice versa.
     TransferObjects,
-    /// Transfer other users' masked keys to a clone of the cluster.
+    /// Like [`Self::TransferObjects`], but for other users' keys.
     TransferOthersKeys,
 }
 
@@ -92,7 +94,7 @@ enum Granted {
 
 impl Permission {
     /// Returns the permission's row of the table. The columns are for an unauthenticated client, an officer
-    /// and a crypto user. The appliance user has no column, because that user can't log in.
+    /// and a crypto user.
     #[rustfmt::skip]
     const fn row(self) -> [Granted; 3] {
         use Granted::{Always, ExceptCloudHsm, Never, OnlyStandard};
@@ -101,7 +103,7 @@ impl Permission {
             Self::ReadClusterInfo     => [Always,         Always,       Always],
             Self::Authenticate        => [Always,         Always,       Always],
             Self::InitializeCluster   => [Always,         Always,       Always],
-            Self::KeepLogin           => [Never,          Always,       Always],
+            Self::ManageOwnLogin      => [Never,          Always,       Always],
             Self::ChangeOwnPassword   => [Never,          Always,       Always],
             Self::RegisterOwnKey      => [Never,          Always,       Always],
             Self::RegisterOthersKey   => [Never,          Never,        Never],
@@ -132,7 +134,8 @@ impl Permission {
         let granted = match role {
             Some(Role::CryptoUser) => crypto_user,
             Some(Role::Admin) => officer,
-            // The unactivated admin and the appliance user can't log in.
+            // The unactivated admin and the appliance user are placeholders that can't log in, so they have
+            // no columns.
             None | Some(Role::UnactivatedAdmin | Role::Appliance) => no_login,
         };
         granted.includes(profile)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use strongroom_model::{Error, Profile, Result, ReturnCode, Role, Service, UserName};
 use strongroom_wire::{Login, Response};
 
+use super::manage::{ChangedBy, Deregistration};
 use crate::access::Caller;
 use crate::state::{Change, CommitConstraint, Expect, Policy, RecordKey, Replica, User};
 
@@ -24,7 +25,7 @@ impl Caller<'_> {
 
         let officer = UserName::first_officer();
         let was_initialized = self.node.replica.read().is_initialized();
-        let epoch = if was_initialized {
+        let authenticated_epoch = if was_initialized {
             Some(self.authenticate(Role::Admin, &officer, password, None)?)
         } else {
             None
@@ -32,9 +33,11 @@ impl Caller<'_> {
         let user = Arc::new(User::with_password(password, self.node.hash_cost)?);
 
         self.commit(|replica| {
+            // A new password changes the officer's login epoch, so another epoch reveals a concurrent
+            // initialization.
             let old_officer = replica.user(Role::Admin, &officer);
             let current_epoch = old_officer.map(|user| user.value.epoch);
-            if replica.is_initialized() != was_initialized || current_epoch != epoch {
+            if replica.is_initialized() != was_initialized || current_epoch != authenticated_epoch {
                 return Err(Error::new(
                     ReturnCode::FUNCTION_FAILED,
                     "another request initialized the token in the meantime: try again",
@@ -45,22 +48,24 @@ impl Caller<'_> {
             // approvals, so the call fails if any are needed.
             let approval = self.check_officer_approval(replica, Service::User)?;
 
+            // The policy returns to its defaults, except for whether the daemon's owner may reset passwords.
             let password_reset = replica.policy().and_then(|policy| policy.password_reset);
             let policy = Policy { password_reset, ..Policy::standard(label.clone()) };
             let officer_key = RecordKey::User(Role::Admin, officer.clone());
-            let change = delete_token_content(replica, &officer_key)
+            let change = content_deletion_change(replica, &officer_key)
                 .and_policy(replica, policy)
                 .and_user(Role::Admin, &officer, old_officer, Some(Arc::clone(&user)))
                 .with_approval(approval);
 
-            // An object that is created concurrently must not survive, or a new user could inherit it.
+            // The constraint fails the commit if another request creates an object in the meantime. That
+            // object would survive, and a new user with its owner's name would inherit it.
             Ok((change.with_constraint(CommitConstraint::NothingBut(officer_key)), ()))
         })?;
         Ok(Response::Done)
     }
 
     /// Handles `C_InitPIN`: sets a crypto user's password, and creates the user if necessary. Without a name,
-    /// the request applies to the default user.
+    /// the request applies to the cluster's default user.
     pub(crate) fn init_pin(&self, user: Option<UserName>, password: &[u8]) -> Result<Response> {
         self.check_standard_profile("C_InitPIN")?;
         self.check_policy_not_stale()?;
@@ -68,7 +73,13 @@ impl Caller<'_> {
 
         let name = user.or_else(|| self.node.info().default_user).unwrap_or_else(UserName::first_user);
         if self.node.replica.read().user(Role::CryptoUser, &name).is_some() {
-            self.replace_password(Role::CryptoUser, &name, password, None, false)?;
+            self.replace_password(
+                Role::CryptoUser,
+                &name,
+                password,
+                ChangedBy::Officer,
+                Deregistration::NotRequested,
+            )?;
             return Ok(Response::Done);
         }
 
@@ -81,7 +92,8 @@ impl Caller<'_> {
         self.check_new_password(new_password)?;
 
         let epoch = self.authenticate(login.role, &name, &login.password, None)?;
-        self.replace_password(login.role, &name, new_password, Some(epoch), false)?;
+        let changed_by = ChangedBy::User { epoch };
+        self.replace_password(login.role, &name, new_password, changed_by, Deregistration::NotRequested)?;
         Ok(Response::Done)
     }
 
@@ -98,7 +110,7 @@ impl Caller<'_> {
 
 /// Returns a change that deletes all users except `kept_user`, and all objects, quorum tokens and counts of
 /// failed logins.
-fn delete_token_content(replica: &Replica, kept_user: &RecordKey) -> Change {
+fn content_deletion_change(replica: &Replica, kept_user: &RecordKey) -> Change {
     let mut change = Change::default();
     for key in replica.keys() {
         let is_content =

@@ -1,8 +1,9 @@
-//! Password resets, with which the daemon's owner sets a user's password without a login.
+//! Password resets, with which the daemon's owner sets a user's password without a login. The owner is the
+//! operating system user who runs the daemon.
 //!
-//! A reset gives the owner no additional power, because the owner's root key decrypts everything. A cluster
-//! can still forbid resets, because CloudHSM has no such feature, and because a quorum promises that no
-//! single person acts alone.
+//! A reset gives the owner no additional power, because the owner has the root key, which decrypts all of the
+//! daemon's data. A cluster can still forbid resets, for two reasons: CloudHSM has no such feature, and a
+//! quorum promises that no single person acts alone.
 
 use std::sync::Arc;
 
@@ -12,8 +13,8 @@ use super::check_password;
 use crate::state::{Change, Expect, Policy, RecordKey, Replica, User};
 
 impl Policy {
-    /// Returns whether the cluster was created to allow password resets. Even then, resets are suspended
-    /// while a quorum value is above 1.
+    /// Returns whether the cluster was created to allow password resets. By default, only the `standard`
+    /// profile allows them. Even then, resets are suspended while officers' operations need approvals.
     pub fn has_password_reset(&self) -> bool {
         self.password_reset.unwrap_or(self.profile == Profile::Standard)
     }
@@ -25,9 +26,16 @@ impl Replica {
         self.reset_obstacle().is_none()
     }
 
-    /// Returns the part of a message that explains who can unlock a user, with the complete commands.
+    /// Returns the hint that explains who can unlock a user. Its commands have all options, so they can be
+    /// copied.
     pub fn unlock_advice(&self, cluster: &str, role: Role, name: &UserName) -> String {
         self.unlock_commands(cluster, role, &format!(" --cluster {cluster} --username {name} --role {role}"))
+    }
+
+    /// Like [`Self::unlock_advice`], but the commands have no options for the cluster and the user.
+    pub(super) fn short_unlock_advice(&self, cluster: &str, role: Role) -> String {
+        let no_options = "";
+        self.unlock_commands(cluster, role, no_options)
     }
 
     /// Checks that a password has a length that the profile allows.
@@ -39,8 +47,9 @@ impl Replica {
         check_password(self.profile_settings(), password)
     }
 
-    /// Returns the change that gives a user the password and the epoch of `fresh`, and unlocks the user.
-    /// `deregister_mfa` removes the user's second factor, if there is one, together with the approver's key.
+    /// Returns the change that gives a user the password hash and the login epoch of `new_credentials`, and
+    /// unlocks the user. `deregister_mfa` removes the user's second factor, if there is one, together with
+    /// its public key.
     ///
     /// # Errors
     ///
@@ -50,7 +59,7 @@ impl Replica {
         cluster: &str,
         role: Role,
         name: &UserName,
-        fresh: &User,
+        new_credentials: &User,
         deregister_mfa: bool,
     ) -> Result<Change> {
         let old = self.user(role, name).ok_or_else(|| {
@@ -58,7 +67,7 @@ impl Replica {
             Error::new(ReturnCode::ARGUMENTS_BAD, message)
         })?;
         if let Some(reason) = self.reset_obstacle() {
-            let advice = self.unlock_commands(cluster, role, "");
+            let advice = self.short_unlock_advice(cluster, role);
             let message = format!("the password of {role} {name} can't be reset, because {reason}: {advice}");
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
         }
@@ -69,22 +78,23 @@ impl Replica {
             public_key: if removes_key { None } else { old.value.public_key.clone() },
             mfa: old.value.mfa && !removes_key,
             id: old.value.id,
-            ..fresh.clone()
+            ..new_credentials.clone()
         };
 
-        // The change depends on the policy, because officers may concurrently set a quorum value, which
-        // forbids the reset.
+        // Officers may concurrently start to require approvals, which forbids the reset. The commit therefore
+        // fails if the policy changes first.
         let policy_version = self.policy_version().map_or(Expect::Absent, Expect::Version);
         Ok(Change::default()
             .and_user(role, name, Some(old), Some(Arc::new(user)))
-            .without_failures(self, role, name)
-            .without_tokens(self, |token| token.is_requested_by(role, name))
+            .and_delete_failures(self, role, name)
+            .and_delete_tokens(self, |token| token.is_requested_by(role, name))
             .given(RecordKey::Policy, policy_version))
     }
 
-    /// Returns the part of a message that explains who can unlock a user of this role. `options` is appended
-    /// to each command that unlocks the user.
-    pub(super) fn unlock_commands(&self, cluster: &str, role: Role, options: &str) -> String {
+    /// Returns the hint that explains who can unlock a user of this role. `options` is appended to each
+    /// command that unlocks the user.
+    fn unlock_commands(&self, cluster: &str, role: Role, options: &str) -> String {
+        // If the locked user is an officer, only the other officers can unlock that user.
         let officer_count = self.users().filter(|(role, ..)| *role == Role::Admin).count();
         let has_other_officer = officer_count > usize::from(role == Role::Admin);
         let by_officer = format!("an officer can unlock it with `strongroom user change-password{options}`");
@@ -101,6 +111,7 @@ impl Replica {
             return by_officer;
         }
 
+        // A cluster that was created through the CloudHSM API is also restored through that API.
         if strongroom_model::is_managed_cluster(cluster) {
             return "there is no other officer, so create a cluster from an earlier backup: call CreateCluster \
                     with SourceBackupId"

@@ -1,4 +1,10 @@
-//! Tickets: sealed proofs of a login, which all nodes of the cluster accept, even after a restart.
+//! Logins, and the tickets that prove them.
+//!
+//! A [`Principal`] describes one login. A [`Ticket`] is a principal that is *sealed* (encrypted and
+//! authenticated) under a key that all nodes of the cluster have. The client keeps the ticket, so every node
+//! can accept the login, even after a restart.
+//!
+//! The sealed body is the principal in postcard encoding, optionally followed by the 16-byte ID of a machine.
 
 use std::sync::Arc;
 
@@ -12,23 +18,28 @@ use crate::state::{LoginId, MaskingKeys, Replica, Revision, TicketOrigin, User, 
 /// The associated data with which every ticket is sealed.
 const TICKET_CONTEXT: &[u8] = b"strongroom ticket";
 
-/// A user's login. Its serialized form is the content of a ticket.
+/// One login of a user: who has logged in, from which process, and until when. Its serialized form is the
+/// content of a ticket.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Principal {
     pub(crate) role: Role,
     pub(crate) user: UserName,
-    /// The user's login epoch when the ticket was issued. A new password changes the epoch.
+    /// The user's login epoch when the ticket was issued. The epoch is a random number in the user's record.
+    /// A new password replaces it, which invalidates the login.
     epoch: u64,
     /// The process that logged in.
     instance: InstanceId,
-    /// The process group of `instance`, whose processes can all use the ticket.
+    /// Identifies the processes that can use the ticket: a process that loaded the PKCS#11 module, and its
+    /// forked children.
     process_group: InstanceId,
-    /// The cluster's revision when the ticket was issued.
+    /// The cluster's revision when the ticket was issued. A logout with a later revision invalidates the
+    /// login.
     revision: Revision,
     /// When the ticket expires, in seconds since 1970.
     expires: u64,
-    /// The [`TicketOrigin::machine`]. A ticket has this value after the serialized fields, where earlier
-    /// versions of the daemon ignore it.
+    /// The machine that checked the password, if the cluster spans several machines (see
+    /// [`TicketOrigin::machine`]). It's appended after the serialized fields, so that earlier versions of the
+    /// daemon can still read the ticket.
     #[serde(skip)]
     machine: Option<[u8; 16]>,
 }
@@ -70,13 +81,15 @@ impl Principal {
         self.expires <= now
     }
 
-    /// Returns whether the user still has the same password and hasn't logged out.
+    /// Returns whether the user still has the same password and hasn't logged out. This doesn't check the
+    /// expiry time.
     pub(crate) fn is_valid(&self, replica: &Replica) -> bool {
-        self.user_version(replica).is_some()
+        self.user_version_if_valid(replica).is_some()
     }
 
-    /// Returns the version of the user's record, or `None` if the login is no longer valid.
-    pub(crate) fn user_version(&self, replica: &Replica) -> Option<Revision> {
+    /// Checks the login like [`Self::is_valid`]. If it's valid, returns the revision that last wrote the
+    /// user's record.
+    pub(crate) fn user_version_if_valid(&self, replica: &Replica) -> Option<Revision> {
         let user = self.user_record(replica)?;
         if self.logout_revision(replica).is_some() {
             return None;
@@ -84,15 +97,16 @@ impl Principal {
         Some(user.version)
     }
 
-    /// Returns the user's record, or `None` if the user was deleted or has got a new password since the
+    /// Returns the user's record, or `None` if the user was deleted or the password was changed since the
     /// login.
     pub(crate) fn user_record<'r>(&self, replica: &'r Replica) -> Option<&'r Versioned<Arc<User>>> {
         replica.user(self.role, &self.user).filter(|user| user.value.epoch == self.epoch)
     }
 
-    /// Returns the revision of the logout that has invalidated this login, if there is such a logout.
+    /// Returns the revision of the logout that has invalidated this login, or `None` if the process hasn't
+    /// logged out since.
     pub(crate) fn logout_revision(&self, replica: &Replica) -> Option<Revision> {
-        replica.revoked_at(self.instance).filter(|revoked| self.revision < *revoked)
+        replica.revoked_at(self.instance).filter(|logout| *logout > self.revision)
     }
 
     pub(crate) fn origin(&self) -> TicketOrigin {
@@ -130,12 +144,12 @@ impl Principal {
         let mut body = postcard::to_vec(self).map_err(|_| ReturnCode::HOST_MEMORY)?;
         body.extend(self.machine.iter().flatten());
 
-        let sealed = Blob::from(masking.ring().tickets.seal(TICKET_CONTEXT, &body));
+        let sealed = Blob::from(masking.ring().current_ticket_key.seal(TICKET_CONTEXT, &body));
         Ok(Ticket { expires: self.expires, sealed })
     }
 
-    /// Unseals a ticket that the client of `hello` has presented. The caller must still check the login with
-    /// [`Self::is_valid`].
+    /// Unseals a ticket that a client has presented. `hello` identifies that client. The caller must still
+    /// check the login with [`Self::is_valid`].
     ///
     /// # Errors
     ///
@@ -147,18 +161,20 @@ impl Principal {
         hello: &Hello,
         now: u64,
     ) -> Result<Self> {
-        let ring = masking.ring();
-        let Some((body, has_previous_key)) = ring.open_ticket(TICKET_CONTEXT, &ticket.sealed) else {
+        let keys = masking.ring();
+        let Some(opened) = keys.open_ticket(TICKET_CONTEXT, &ticket.sealed) else {
             return Err(invalid_ticket("belongs to another cluster"));
         };
-        let (principal, rest) =
-            postcard::take_from_bytes(&body).map_err(|_| invalid_ticket("can't be read"))?;
-        let principal = Self { machine: rest.first_chunk().copied(), ..principal };
+        let (principal, trailing_bytes) =
+            postcard::take_from_bytes(&opened.body).map_err(|_| invalid_ticket("can't be read"))?;
+        let principal = Self { machine: trailing_bytes.first_chunk().copied(), ..principal };
 
         if principal.process_group != hello.process_group {
             return Err(invalid_ticket("was issued to another client"));
         }
-        if has_previous_key && !ring.kept_logins.contains(&principal.id()) {
+        // A replaced key may have leaked, so it's trusted only for the logins that were connected during its
+        // replacement.
+        if opened.is_from_previous_key && !keys.kept_logins.contains(&principal.id()) {
             return Err(invalid_ticket("is from before the masking key was replaced"));
         }
         if principal.has_expired(now) {
@@ -184,14 +200,15 @@ mod tests {
         let (key, id) = (MaskingKeys::new(SealingKey::generate()), InstanceId([1; 16]));
         let read = |ticket: &Ticket| Principal::from_ticket(ticket, &key, &Hello::new(id), 0).unwrap();
         let earlier: Earlier = (Role::CryptoUser, "app".parse().unwrap(), 2, id, id, 3, 4);
-        let sealed =
-            Blob::from(key.ring().tickets.seal(TICKET_CONTEXT, &postcard::to_vec(&earlier).unwrap()));
+        let sealed = Blob::from(
+            key.ring().current_ticket_key.seal(TICKET_CONTEXT, &postcard::to_vec(&earlier).unwrap()),
+        );
         let principal = read(&Ticket { expires: 4, sealed });
         assert_eq!((principal.revision, principal.machine), (3, None));
 
         let ticket = Principal { machine: Some([5; 16]), ..principal }.to_ticket(&key).unwrap();
         assert_eq!(read(&ticket).machine, Some([5; 16]));
-        let body = key.ring().tickets.open(TICKET_CONTEXT, &ticket.sealed).unwrap();
+        let body = key.ring().current_ticket_key.open(TICKET_CONTEXT, &ticket.sealed).unwrap();
         assert_eq!(postcard::from_bytes::<Earlier>(&body).unwrap(), earlier);
     }
 }

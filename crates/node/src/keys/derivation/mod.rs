@@ -1,8 +1,14 @@
 //! Derives keys from other keys (`C_DeriveKey`).
 //!
-//! A derivation of secret keys or data objects first plans and checks all objects that it will create. Only
-//! then does it consume the base keys' approvals, compute the values, and store the objects. The derivation
-//! of a public key consumes the approval before most checks of its template.
+//! A derivation of secret keys or data objects has four steps:
+//!
+//! 1. Plan and check all objects that it will create.
+//! 2. Consume the quorum approvals that the base keys need.
+//! 3. Compute the values.
+//! 4. Build and store the objects.
+//!
+//! The derivation of a public key consumes the approval earlier, because most checks of its template need the
+//! key type from the derived public key.
 
 mod plans;
 
@@ -44,6 +50,7 @@ struct Derivation<'a> {
     algorithm: Algorithm,
     /// The base key, followed by the keys that the mechanism's parameters name.
     bases: Vec<Arc<StoredObject>>,
+    /// Whether the node imitates SoftHSM, which cuts keys from secrets and computes check values differently.
     is_softhsm: bool,
 }
 
@@ -85,6 +92,8 @@ impl Caller<'_> {
             objects.push(derivation.build_object(plan, value)?.with_acl(acl.clone()));
         }
 
+        // A few mechanisms create several keys, or also return bytes such as IVs. They need the longer
+        // response.
         let mut infos = self.store_all(objects)?;
         if infos.len() == 1 && derived.output.is_empty() {
             return Ok(Response::Object(infos.remove(0)));
@@ -96,8 +105,9 @@ impl Caller<'_> {
         self.authorize(handle, A::DERIVE, mechanism, ck::CKF_DERIVE, KeyRole::Key)
     }
 
-    /// Returns a data object as the base key of HKDF, which also accepts data objects (PKCS#11 3.2 section
-    /// 6.62). Returns `None` for other mechanisms and other objects.
+    /// Treats a data object as the base key of HKDF, which PKCS#11 allows (PKCS#11 3.2 section 6.62). Returns
+    /// `None` if the mechanism isn't HKDF or the handle isn't a data object. The handle must then be
+    /// authorized as a key, which also reports an invalid handle.
     fn data_object_as_key(&self, handle: Handle, mechanism: &Mechanism) -> Result<Option<AuthorizedKey>> {
         let Params::Hkdf(params) = &mechanism.params else { return Ok(None) };
         let Ok(located) = self.locate(handle) else { return Ok(None) };
@@ -148,11 +158,12 @@ impl Caller<'_> {
                 template.set(public_attribute, value.clone());
             }
         }
+        // A template can't set the subject of a derived key, so the subject is passed with the key's values.
         if let Some(subject) = private_key.attributes.get(A::SUBJECT) {
             values.set(A::SUBJECT, subject.clone());
         }
 
-        self.check_creation(class, &template)?;
+        self.authorize_creation(class, &template)?;
         let public_key = self.build_external_key(class, key_type, Origin::Derive, &template, values, None)?;
         Ok(Response::Object(self.store(public_key)?))
     }
@@ -167,7 +178,7 @@ impl Derivation<'_> {
 
     /// Returns a checked plan for each object that the derivation will create.
     fn plan(&self, mut template: Attributes) -> Result<Vec<Plan>> {
-        // In SoftHSM, a length of 0 requests the whole secret.
+        // In SoftHSM, a length of 0 requests the whole secret, as a missing length does.
         if self.is_softhsm && template.ulong(A::VALUE_LEN) == Some(0) {
             template.remove(A::VALUE_LEN);
         }
@@ -184,13 +195,15 @@ impl Derivation<'_> {
         check_class(&plan.template, plan.class)?;
         rules::check_agreement(self.caller.profile_settings, &self.mechanism.params, &plan.template)?;
 
-        // A data object has no `CKA_VALUE_LEN`, so there the attribute only selects the length of the output.
+        // For a data object, `CKA_VALUE_LEN` only selects the length of the output. It's removed from the
+        // template, because data objects don't have that attribute.
         let requested_len = plan.template.ulong(A::VALUE_LEN);
         if plan.class == ObjectClass::Data {
             plan.template.remove(A::VALUE_LEN);
         }
 
-        // The attribute rules check the template as requested, without the defaults that are added here.
+        // `check_template` below must see only the requested attributes, so the template is copied before the
+        // class and the key type are filled in.
         let requested_template = plan.template.clone();
         plan.template.set(A::CLASS, plan.class.to_ck());
         if plan.class != ObjectClass::Data {
@@ -206,12 +219,12 @@ impl Derivation<'_> {
             AttributeInheritance::for_algorithm(self.algorithm)
                 .apply(&self.base_attributes(), &mut plan.template)?;
         }
-        self.caller.check_creation(plan.class, &plan.template)?;
+        self.caller.authorize_creation(plan.class, &plan.template)?;
         Ok(plan)
     }
 
-    /// Returns the ACL that the derived objects inherit from the quorum-protected base keys. All such base
-    /// keys must have the same owner and the same ACL.
+    /// Returns the ACL that the derived objects inherit from the quorum-protected base keys. The ACL is empty
+    /// if there are no such keys. Fails if these keys differ in their owner or their ACL.
     fn inherited_acl(&self, plans: &[Plan]) -> Result<KeyAcl> {
         let mut protected = self.bases.iter().filter(|base| base.is_quorum_protected());
         let Some(first) = protected.next() else { return Ok(KeyAcl::default()) };
@@ -230,13 +243,14 @@ impl Derivation<'_> {
     fn compute(&self, keys: &[Arc<Key>], plans: &[Plan]) -> Result<Derived> {
         let (base_key, other_keys) = keys.split_first().ok_or(ReturnCode::GENERAL_ERROR)?;
 
-        // SoftHSM takes a key from the end of an agreed secret, so the whole secret is needed.
+        // SoftHSM cuts the key from the end of an agreed secret. The mechanism must therefore return the
+        // whole secret, and `build_softhsm_key` shortens it.
         let needs_whole_secret = self.is_softhsm && self.is_key_agreement();
         let len = if needs_whole_secret { None } else { plans.first().and_then(|plan| plan.len) };
 
-        // Only the KDFs of NIST SP 800-108 take the lengths of additional keys.
+        // The KDFs of NIST SP 800-108 need the lengths of all keys after the first. No other mechanism does.
         let lens: Vec<_> = plans.iter().filter_map(|plan| plan.len).collect();
-        let additional_lens = match self.algorithm {
+        let additional_key_lens = match self.algorithm {
             Algorithm::KbkdfCounter | Algorithm::KbkdfFeedback | Algorithm::KbkdfDoublePipeline => {
                 lens.get(1..).unwrap_or_default()
             }
@@ -244,8 +258,7 @@ impl Derivation<'_> {
         };
 
         let readable: Vec<_> = self.bases.iter().map(|base| is_value_readable(base)).collect();
-        let request =
-            DerivationRequest { len, other_keys, additional_key_lens: additional_lens, readable: &readable };
+        let request = DerivationRequest { len, other_keys, additional_key_lens, readable: &readable };
         let derived = crypto::derive_all(base_key, self.mechanism, &request)?;
         if derived.keys.len() != plans.len() {
             return Err(ReturnCode::GENERAL_ERROR.into());
@@ -261,13 +274,14 @@ impl Derivation<'_> {
         self.build_with_inheritance(plan, value, AttributeInheritance::for_algorithm(self.algorithm))
     }
 
-    /// Builds a derived key with SoftHSM's check value. After a key agreement, the check value covers the
-    /// whole secret, and not only the bytes of the key.
+    /// Builds a derived key as SoftHSM does: from the end of `secret`, and with a hash as its check value.
+    /// After a key agreement, the hash covers the whole secret, and not only the bytes of the key. If the
+    /// template has a check value, that value isn't replaced.
     fn build_softhsm_key(&self, plan: Plan, secret: &[u8]) -> Result<StoredObject> {
-        let has_check_value = plan.template.contains(A::CHECK_VALUE);
+        let template_has_check_value = plan.template.contains(A::CHECK_VALUE);
         let value = softhsm::agreed_key(secret, plan.key_type, plan.len)?;
         let object = self.build_with_inheritance(plan, value, AttributeInheritance::Independent)?;
-        if has_check_value {
+        if template_has_check_value {
             return Ok(object);
         }
 
@@ -278,6 +292,8 @@ impl Derivation<'_> {
         Ok(object.with_attributes(object.attributes.clone().with(A::CHECK_VALUE, &check_value[..])))
     }
 
+    /// Builds a key that inherits the protection of the base keys, or a data object if the plan has no key
+    /// type.
     fn build_with_inheritance(
         &self,
         plan: Plan,
@@ -303,7 +319,7 @@ impl Derivation<'_> {
         let material =
             Attributes::new().with(A::CLASS, plan.class.to_ck()).with(A::VALUE, Value::Bytes(value));
         let subject = self.caller.subject(plan.class, None);
-        let attributes = rules::build(subject, Origin::Derive, &plan.template, &material)?;
+        let attributes = rules::build_attributes(subject, Origin::Derive, &plan.template, &material)?;
         self.caller.new_object(attributes, None)
     }
 

@@ -14,11 +14,12 @@ pub(super) struct Plan {
     /// The key type, once [`Self::resolve_key_type`] has set it. A data object has no key type.
     pub(super) key_type: Option<KeyType>,
     pub(super) template: Attributes,
-    /// The length of the value in bytes, or `None` for as many bytes as the mechanism returns.
+    /// The length of the value in bytes, or `None` to use the mechanism's whole output.
     pub(super) len: Option<usize>,
 }
 
-/// The attributes of a TLS template that apply only to the cipher keys, and not to the MAC keys.
+/// The attributes of a TLS template that apply only to the cipher keys. One template describes both the
+/// cipher keys and the MAC keys, so these attributes are removed from it for the MAC keys.
 const CIPHER_ATTRIBUTES: [A; 12] = [
     A::KEY_TYPE,
     A::VALUE_LEN,
@@ -34,7 +35,8 @@ const CIPHER_ATTRIBUTES: [A; 12] = [
     A::TRUSTED,
 ];
 
-/// The mechanisms that can use a master secret of TLS 1.2 (PKCS#11 3.2 section 6.40).
+/// The mechanisms that can use a TLS 1.2 master secret (PKCS#11 3.2 section 6.40). They are the default of
+/// its `CKA_ALLOWED_MECHANISMS`.
 const MASTER_SECRET_MECHANISMS: [MechanismType; 6] = [
     MechanismType::TLS12_KEY_AND_MAC_DERIVE,
     MechanismType::TLS12_KEY_SAFE_DERIVE,
@@ -65,7 +67,8 @@ impl Plan {
             ));
         }
 
-        // A generic secret needs no length, because it gets all bytes that the mechanism returns.
+        // The length is ambiguous if the template omits it and the key type allows several. A generic secret
+        // is exempt, because it then gets the mechanism's whole output.
         let fixed_len = key_type.only_len();
         let has_ambiguous_len = self.template.ulong(A::VALUE_LEN).is_none()
             && fixed_len.is_none()
@@ -108,12 +111,13 @@ impl Plan {
 /// output.
 pub(super) fn initial_plans(algorithm: Algorithm, params: &Params, mut template: Attributes) -> Vec<Plan> {
     match (algorithm, params) {
+        // NIST SP 800-108 can derive additional keys, whose templates are in the parameters.
         (_, Params::Kbkdf(params)) => {
             std::iter::once(template).chain(params.further.iter().cloned()).map(Plan::secret_key).collect()
         }
         (Algorithm::HkdfData, _) => {
             // PKCS#11 defines `CKM_HKDF_DATA` as identical to `CKM_HKDF_DERIVE` except for the output, so
-            // clients send a key's template for the data object.
+            // clients send a key's template. A data object has no key type, so that attribute is dropped.
             template.remove(A::KEY_TYPE);
             vec![Plan { class: ObjectClass::Data, key_type: None, template, len: None }]
         }
@@ -130,9 +134,14 @@ pub(super) fn initial_plans(algorithm: Algorithm, params: &Params, mut template:
     }
 }
 
-/// Returns the plans for the keys of a TLS connection: two MAC keys, followed by two cipher keys. Keys with a
-/// length of 0 are omitted.
-fn tls_key_plans(algorithm: Algorithm, template: Attributes, mac_len: u32, cipher_len: u32) -> Vec<Plan> {
+/// Returns the plans for the keys of a TLS connection: the client's and the server's MAC key, followed by
+/// their cipher keys. The lengths are in bytes, and keys with a length of 0 are omitted.
+fn tls_key_plans(
+    algorithm: Algorithm,
+    template: Attributes,
+    mac_key_len: u32,
+    cipher_key_len: u32,
+) -> Vec<Plan> {
     let mut mac = template.clone();
     for attribute in CIPHER_ATTRIBUTES {
         mac.remove(attribute);
@@ -147,14 +156,14 @@ fn tls_key_plans(algorithm: Algorithm, template: Attributes, mac_len: u32, ciphe
         }
     }
 
-    [(&mac, mac_len), (&mac, mac_len), (&cipher, cipher_len), (&cipher, cipher_len)]
+    [(&mac, mac_key_len), (&mac, mac_key_len), (&cipher, cipher_key_len), (&cipher, cipher_key_len)]
         .into_iter()
         .filter(|(_, len)| *len > 0)
         .map(|(template, len)| Plan { len: Some(len as usize), ..Plan::secret_key(template.clone()) })
         .collect()
 }
 
-/// Returns whether an algorithm derives a master secret of TLS 1.2.
+/// Returns whether an algorithm derives a TLS 1.2 master secret.
 const fn derives_master_secret(algorithm: Algorithm) -> bool {
     matches!(
         algorithm,

@@ -1,8 +1,9 @@
-//! The table of CloudHSM's mechanisms.
+//! The table of CloudHSM's mechanisms. A mechanism's *purposes* are the `CKF_` flags for the functions that
+//! it supports.
 
 use strongroom_model::{MechanismType, Purposes, Quirk};
 
-use super::{CIPHER, DERIVE, DIGEST, GENERATE, GENERATE_PAIR, SIGN, WRAP};
+use super::{CIPHER, DERIVE, DIGEST, GENERATE, GENERATE_PAIR, NO_PURPOSES, SIGN, WRAP};
 
 /// A mechanism of AWS CloudHSM (AWS CloudHSM User Guide, "Supported mechanisms for the PKCS #11 library":
 /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-mechanisms.html>).
@@ -17,14 +18,15 @@ pub(super) struct CloudHsmMechanism {
     pub(super) needs_hsm2m: bool,
     /// The maximum length of the data in one call, in bytes.
     pub(super) max_data: Option<usize>,
-    /// The quirk that a cluster needs to have the mechanism.
+    /// The quirk (an optional behavior) that must be turned on for the mechanism to exist.
     pub(super) quirk: Option<Quirk>,
 }
 
 /// The mechanisms of CloudHSM's HSMs.
 ///
-/// The table also has the PKCS#11 numbers of Ed25519 and ML-DSA, because the `strongroom` command and the
-/// libraries for OpenSSL and Java use those numbers. The module rejects them, as AWS's PKCS#11 library does.
+/// The table also lists Ed25519 and ML-DSA under their standard PKCS#11 numbers, because the `strongroom`
+/// command and the libraries for OpenSSL and Java send those numbers. Applications can't use them:
+/// Strongroom's PKCS#11 module rejects them, as AWS's library does.
 #[rustfmt::skip]
 pub(super) static CLOUDHSM: &[CloudHsmMechanism] = {
     use strongroom_model::ck::*;
@@ -34,7 +36,7 @@ pub(super) static CLOUDHSM: &[CloudHsmMechanism] = {
         row(CKM_EC_KEY_PAIR_GEN, GENERATE_PAIR),
         row(CKM_AES_KEY_GEN, GENERATE),
         row(CKM_GENERIC_SECRET_KEY_GEN, GENERATE),
-        CloudHsmMechanism { fips: 0, ..row(CKM_DES3_KEY_GEN, GENERATE) },
+        CloudHsmMechanism { fips: NO_PURPOSES, ..row(CKM_DES3_KEY_GEN, GENERATE) },
         row(CKM_RSA_X_509, SIGN | CIPHER),
         CloudHsmMechanism { fips: SIGN, ..row(CKM_RSA_PKCS, SIGN | CIPHER | WRAP) },
         row(CKM_SHA1_RSA_PKCS, SIGN),
@@ -54,9 +56,9 @@ pub(super) static CLOUDHSM: &[CloudHsmMechanism] = {
         row(CKM_ECDSA_SHA256, SIGN),
         row(CKM_ECDSA_SHA384, SIGN),
         row(CKM_ECDSA_SHA512, SIGN),
-        CloudHsmMechanism { fips: 0, ..hsm2m(CKM_EC_EDWARDS_KEY_PAIR_GEN, GENERATE_PAIR) },
-        CloudHsmMechanism { fips: 0, needs_hsm2m: true, ..limited(CKM_EDDSA, SIGN, 16_000) },
-        CloudHsmMechanism { fips: 0, needs_hsm2m: true, ..limited(MechanismType::CLOUDHSM_EDDSA.0, SIGN, 16_000) },
+        CloudHsmMechanism { fips: NO_PURPOSES, ..hsm2m(CKM_EC_EDWARDS_KEY_PAIR_GEN, GENERATE_PAIR) },
+        CloudHsmMechanism { fips: NO_PURPOSES, needs_hsm2m: true, ..limited(CKM_EDDSA, SIGN, 16_000) },
+        CloudHsmMechanism { fips: NO_PURPOSES, needs_hsm2m: true, ..limited(MechanismType::CLOUDHSM_EDDSA.0, SIGN, 16_000) },
         hsm2m(MechanismType::CLOUDHSM_ML_DSA_KEY_PAIR_GEN.0, GENERATE_PAIR),
         hsm2m(MechanismType::CLOUDHSM_ML_DSA.0, SIGN),
         hsm2m(MechanismType::CLOUDHSM_EXT_MU_ML_DSA.0, SIGN),
@@ -79,9 +81,9 @@ pub(super) static CLOUDHSM: &[CloudHsmMechanism] = {
         row(CKM_AES_CTR, CIPHER),
         limited(CKM_AES_CBC, CIPHER, 16_272),
         row(CKM_AES_CBC_PAD, CIPHER),
-        CloudHsmMechanism { fips: 0, ..row(CKM_DES3_ECB, CIPHER) },
-        CloudHsmMechanism { fips: 0, ..limited(CKM_DES3_CBC, CIPHER, 16_280) },
-        CloudHsmMechanism { fips: 0, ..row(CKM_DES3_CBC_PAD, CIPHER) },
+        CloudHsmMechanism { fips: NO_PURPOSES, ..row(CKM_DES3_ECB, CIPHER) },
+        CloudHsmMechanism { fips: NO_PURPOSES, ..limited(CKM_DES3_CBC, CIPHER, 16_280) },
+        CloudHsmMechanism { fips: NO_PURPOSES, ..row(CKM_DES3_CBC_PAD, CIPHER) },
         limited(CKM_AES_GCM, CIPHER | WRAP, 16_224),
         limited(MechanismType::CLOUDHSM_AES_GCM.0, CIPHER | WRAP, 16_224),
         row(CKM_RSA_AES_KEY_WRAP, WRAP),
@@ -95,9 +97,9 @@ pub(super) static CLOUDHSM: &[CloudHsmMechanism] = {
     ]
 };
 
-/// The rows that AWS's JCE provider adds to [`CLOUDHSM`], or replaces there (AWS CloudHSM User Guide,
-/// "Supported mechanisms for JCE
-/// provider": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/java-lib-supported_5.html>).
+/// The rows for AWS's JCE provider, which add to or override the rows of [`CLOUDHSM`] (AWS CloudHSM User
+/// Guide, "Supported mechanisms for JCE provider":
+/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/java-lib-supported_5.html>).
 #[rustfmt::skip]
 pub(super) static CLOUDHSM_JCE: &[CloudHsmMechanism] = &[
     limited(MechanismType::AES_CBC.0, CIPHER | Purposes::UNWRAP, 16_272),

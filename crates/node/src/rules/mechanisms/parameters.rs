@@ -1,4 +1,5 @@
-//! The restrictions that the `strict` and `cloudhsm` profiles put on the parameters of mechanisms.
+//! The restrictions that the `strict` and `cloudhsm` profiles put on the parameters of mechanisms. Most of
+//! the `cloudhsm` profile's restrictions are [`Quirk`]s, which can be turned on or off individually.
 
 use strongroom_model::{
     Error, Hash, Kbkdf, KbkdfField, Library, Mechanism, MechanismType, NumberFormat, Params, ProfileSettings,
@@ -28,6 +29,7 @@ pub(super) fn check_parameters(
         }
         Params::Ecdh { kdf: None, .. } => check_ecdh_without_kdf(profile_settings)?,
         Params::Gcm { iv, .. } if !iv.is_empty() => check_caller_iv(profile_settings, purpose)?,
+        // With CCM the caller chooses the nonce, which has the risk that `check_caller_iv` describes.
         Params::Ccm { .. } if purpose == ck::CKF_WRAP && profile_settings.is_strict() => {
             return Err(invalid_parameters(
                 "under the profile strict CCM can't wrap: use GCM with an empty initialization vector",
@@ -53,8 +55,8 @@ pub(super) const fn tag_bits(params: &Params) -> Option<u8> {
     }
 }
 
-/// Checks that CloudHSM's own KDF supports the parameters. AWS's JCE provider allows more sizes of the
-/// counter than its PKCS#11 library does.
+/// Checks that CloudHSM's own variant of the NIST SP 800-108 KDF supports the parameters. AWS's JCE provider
+/// allows more counter sizes than AWS's PKCS#11 library does.
 fn check_cloudhsm_kdf(params: &Kbkdf, library: Library) -> Result<()> {
     let counter_bits: &[u8] = if library == Library::Jce { &[8, 16, 24, 32] } else { &[16, 32] };
     let fields_are_supported = params.fields.iter().all(|field| match field {
@@ -78,8 +80,9 @@ fn is_big_endian_with_size(format: &NumberFormat, allowed_bits: &[u8]) -> bool {
     !format.little_endian && allowed_bits.contains(&format.bits)
 }
 
-/// Checks that the client may use ECDH without a KDF. The JCE provider is exempt, because it checks its own
-/// option.
+/// Checks that the client may use ECDH without a KDF. A PKCS#11 client that has enabled this option
+/// identifies itself as another [`Library`], and so passes. The JCE provider passes too, because it checks
+/// its own option.
 fn check_ecdh_without_kdf(profile_settings: ProfileSettings) -> Result<()> {
     if profile_settings.has(Quirk::KdfRequired) && profile_settings.library == Library::Pkcs11 {
         let message =
@@ -109,10 +112,10 @@ fn check_caller_iv(profile_settings: ProfileSettings, purpose: u64) -> Result<()
     Ok(())
 }
 
-/// With the `strict` profile, checks that the tag of a wrapped key is too long to guess.
+/// With the `strict` profile, checks that the tag of a wrapped key is long enough that it can't be guessed.
 ///
-/// An attacker who guesses the tag could unwrap only the first byte of a key, determine that byte with a MAC,
-/// and continue byte by byte (docs/reference/attacks.md, A13 and A18).
+/// An attacker who can guess tags could truncate a wrapped key to its first byte, unwrap it, and find that
+/// byte from a MAC. The attacker could then continue byte by byte (docs/reference/attacks.md, A13 and A18).
 fn check_wrap_tag(profile_settings: ProfileSettings, params: &Params, purpose: u64) -> Result<()> {
     let is_short = tag_bits(params).is_some_and(|bits| bits < MIN_WRAP_TAG_BITS);
     if is_short && purpose & WRAP != 0 && profile_settings.is_strict() {

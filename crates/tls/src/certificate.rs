@@ -1,8 +1,8 @@
 //! A parser for certificates of any X.509 version.
 //!
-//! Certificate validation with webpki requires version 3. AWS CloudHSM's guide signs the cluster's
-//! certificate with `openssl x509 -req` and no extensions, which produces a version 1 certificate before
-//! OpenSSL 3.2.
+//! webpki validates only version 3 certificates, but clusters also have version 1 certificates. AWS
+//! CloudHSM's guide signs the cluster's certificate with `openssl x509 -req` and no extensions, which
+//! produces version 1 before OpenSSL 3.2.
 
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::asn1::{AnyRef, BitStringRef, ObjectIdentifier};
@@ -18,6 +18,7 @@ pub(crate) struct Certificate {
     /// The signed part of the certificate (`TBSCertificate`), with tag and length.
     pub(crate) tbs: Vec<u8>,
     pub(crate) signature_algorithm: Vec<u8>,
+    /// The bytes of the signature, without the encoding of their BIT STRING.
     pub(crate) signature: Vec<u8>,
     pub(crate) issuer: Vec<u8>,
     /// The start of the validity period, in seconds since the Unix epoch.
@@ -28,10 +29,12 @@ pub(crate) struct Certificate {
     pub(crate) public_key_info: Vec<u8>,
 }
 
-/// The two fields of a SubjectPublicKeyInfo, each in DER without its tag and length.
+/// The two fields of a SubjectPublicKeyInfo.
 #[derive(Debug)]
 pub(crate) struct PublicKey<'a> {
+    /// The AlgorithmIdentifier in DER, without its tag and length.
     pub(crate) algorithm: &'a [u8],
+    /// The bytes of the key, without the encoding of their BIT STRING.
     pub(crate) key: &'a [u8],
 }
 
@@ -74,8 +77,8 @@ impl<'a> PublicKey<'a> {
     }
 }
 
-/// Returns a name for the content of an AlgorithmIdentifier, for error messages. An unknown algorithm is
-/// named by its OID.
+/// Returns the name of an algorithm for error messages, or its OID if the name is unknown. `identifier` is an
+/// AlgorithmIdentifier in DER, without its tag and length.
 pub(crate) fn algorithm_name(identifier: &[u8]) -> String {
     let Ok(oid) = SliceReader::new(identifier).and_then(|mut reader| reader.decode::<ObjectIdentifier>())
     else {

@@ -1,5 +1,8 @@
 //! Verifies that the peer's certificate chains to a trust anchor, and that the peer has the certificate's
 //! private key.
+//!
+//! webpki and rustls accept a peer's certificate only in X.509 version 3. This file also accepts version 1,
+//! for the reason that `certificate.rs` explains.
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::WebPkiSupportedAlgorithms;
@@ -19,7 +22,7 @@ use crate::provider;
 pub(crate) struct Anchors {
     anchors: Vec<TrustAnchor<'static>>,
     /// The algorithms for handshake signatures.
-    pub(crate) algorithms: WebPkiSupportedAlgorithms,
+    pub(crate) handshake_algorithms: WebPkiSupportedAlgorithms,
     /// The algorithms for certificate signatures. The first one that matches a signature is used.
     certificate_algorithms: Vec<&'static dyn SignatureVerificationAlgorithm>,
 }
@@ -29,11 +32,15 @@ impl Anchors {
     pub(crate) fn new(certificates: &[Vec<u8>]) -> Result<Self, TlsError> {
         let anchors = certificates.iter().map(|der| parse_anchor(der)).collect::<Result<_, _>>()?;
         let algorithms = provider().signature_verification_algorithms;
-        Ok(Self { anchors, algorithms, certificate_algorithms: algorithms.all.to_vec() })
+        Ok(Self {
+            anchors,
+            handshake_algorithms: algorithms,
+            certificate_algorithms: algorithms.all.to_vec(),
+        })
     }
 
     /// Adds algorithms for certificate signatures, which take precedence over the provider's algorithms.
-    pub(crate) fn with_algorithms(
+    pub(crate) fn with_certificate_algorithms(
         mut self,
         algorithms: &[&'static dyn SignatureVerificationAlgorithm],
     ) -> Self {
@@ -55,6 +62,8 @@ impl Anchors {
             Err(error) => return Err(to_rustls_error(&error)),
         };
 
+        let revocation_lists = None;
+        let extra_path_check = None;
         end_entity
             .verify_for_usage(
                 &self.certificate_algorithms,
@@ -62,14 +71,15 @@ impl Anchors {
                 intermediates,
                 now,
                 usage,
-                None,
-                None,
+                revocation_lists,
+                extra_path_check,
             )
             .map(drop)
             .map_err(|error| to_rustls_error(&error))
     }
 
-    /// Verifies a version 1 certificate, which a trust anchor must have signed directly.
+    /// Verifies a version 1 certificate, which a trust anchor must have signed directly. Such a certificate
+    /// has no extensions, so there is no key usage to check.
     fn verify_v1(&self, der: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
         let certificate = Certificate::parse(der).ok_or(CertificateError::BadEncoding)?;
 
@@ -91,8 +101,8 @@ impl Anchors {
         Ok(())
     }
 
-    /// Returns whether a certificate names `anchor` as its issuer, and has a valid signature by
-    /// the anchor's key.
+    /// Returns whether a certificate names `anchor` as its issuer, and has a valid signature by the anchor's
+    /// key.
     fn is_issued_by(&self, certificate: &Certificate, anchor: &TrustAnchor<'_>) -> bool {
         if anchor.subject.as_ref() != certificate.issuer {
             return false;
@@ -117,6 +127,8 @@ pub(crate) fn verify_tls12(
     let certificate = Certificate::parse(certificate).ok_or(CertificateError::BadEncoding)?;
     let key = certificate.public_key().ok_or(CertificateError::BadEncoding)?;
 
+    // In TLS 1.2, one scheme can stand for several algorithms, such as ECDSA with SHA-256 on different
+    // curves.
     let (_, candidates) = algorithms
         .mapping
         .iter()
@@ -176,7 +188,7 @@ fn to_rustls_error(error: &webpki::Error) -> Error {
         PkiError::CertNotValidYet { .. } => CertificateError::NotValidYet,
         PkiError::CertExpired { .. } => CertificateError::Expired,
         // An invalid signature means that the issuer has the name of a trust anchor but a different key.
-        // `verify_v1` reports that case as an unknown issuer too.
+        // Report that as an unknown issuer, as `verify_v1` does.
         PkiError::UnknownIssuer | PkiError::InvalidSignatureForPublicKey => CertificateError::UnknownIssuer,
         PkiError::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
         PkiError::UnsupportedSignatureAlgorithmContext(context) => {

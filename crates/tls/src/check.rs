@@ -19,8 +19,8 @@ pub fn check_trust_anchor(anchor: &[u8]) -> Result<(), TlsError> {
     Anchors::new(&[anchor.to_vec()]).map(drop)
 }
 
-/// Checks that a client which trusts `anchor` accepts a node with `certificate`. Both are in DER, and `now`
-/// is in seconds since the Unix epoch.
+/// Checks that a node's `certificate` would be accepted by a client that trusts `anchor`. Both are in DER,
+/// and `now` is in seconds since the Unix epoch.
 ///
 /// # Errors
 ///
@@ -29,7 +29,8 @@ pub fn check_node_certificate(certificate: &[u8], anchor: &[u8], now: u64) -> Re
     let anchors = Anchors::new(&[anchor.to_vec()])?;
     let now = UnixTime::since_unix_epoch(Duration::from_secs(now));
 
+    let intermediates = [];
     anchors
-        .verify(&certificate.into(), &[], now, KeyUsage::server_auth())
+        .verify(&certificate.into(), &intermediates, now, KeyUsage::server_auth())
         .map_err(|error| TlsError::Unusable(format!("the node {}", HandshakeError::from_rustls(&error))))
 }

@@ -24,14 +24,14 @@ pub struct ClientTls(Arc<ClientConfig>);
 
 impl ClientTls {
     /// Creates a configuration that trusts the certificates in `anchors` (DER). The client presents
-    /// `identity` to nodes that request a certificate. `tls12` allows TLS 1.2 in addition to TLS 1.3.
+    /// `identity` to nodes that request a certificate. `allow_tls12` allows TLS 1.2 in addition to TLS 1.3.
     ///
     /// # Errors
     ///
     /// Returns [`TlsError::Unusable`] if a certificate is malformed.
-    pub fn new(anchors: &[Vec<u8>], identity: Option<Pair>, tls12: bool) -> Result<Self, TlsError> {
+    pub fn new(anchors: &[Vec<u8>], identity: Option<Pair>, allow_tls12: bool) -> Result<Self, TlsError> {
         let builder = ClientConfig::builder_with_provider(provider())
-            .with_protocol_versions(versions(tls12))
+            .with_protocol_versions(versions(allow_tls12))
             .map_err(TlsError::unusable)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(NodeVerifier { anchors: Anchors::new(anchors)? }));
@@ -40,6 +40,8 @@ impl ClientTls {
             Some(Pair(key)) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
             None => builder.with_no_client_auth(),
         };
+
+        // Disable resumption, which nodes don't support, and SNI, because a node has only one certificate.
         config.resumption = Resumption::disabled();
         config.enable_sni = false;
         Ok(Self(Arc::new(config)))
@@ -82,7 +84,7 @@ impl ServerCertVerifier for NodeVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12(message, certificate, signed, &self.anchors.algorithms)
+        verify_tls12(message, certificate, signed, &self.anchors.handshake_algorithms)
     }
 
     fn verify_tls13_signature(
@@ -91,10 +93,10 @@ impl ServerCertVerifier for NodeVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13(message, certificate, signed, &self.anchors.algorithms)
+        verify_tls13(message, certificate, signed, &self.anchors.handshake_algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.anchors.algorithms.supported_schemes()
+        self.anchors.handshake_algorithms.supported_schemes()
     }
 }

@@ -81,7 +81,8 @@ impl HandshakeError {
         Self::Rejected(reason)
     }
 
-    /// Converts the error for a read, which can fail in the same ways as the handshake.
+    /// Converts this error to an I/O error. That is for reads, which can fail in the same ways as the
+    /// handshake.
     pub(crate) fn into_io_error(self) -> io::Error {
         match self {
             Self::Io(error) => error,
@@ -105,7 +106,7 @@ impl fmt::Display for HandshakeError {
 
 impl std::error::Error for HandshakeError {}
 
-/// Describes what a peer that sent this alert has objected to.
+/// Describes why the peer sent this alert, as a phrase without a subject (see [`HandshakeError`]).
 fn describe_alert(alert: AlertDescription) -> String {
     use AlertDescription as Alert;
 
@@ -126,7 +127,7 @@ fn describe_alert(alert: AlertDescription) -> String {
     description.to_owned()
 }
 
-/// Describes what is wrong with the peer's certificate.
+/// Describes what is wrong with the peer's certificate, as a phrase without a subject.
 fn describe_certificate_error(error: &CertificateError) -> String {
     use CertificateError as Error;
 

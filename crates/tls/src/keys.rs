@@ -14,8 +14,8 @@ use crate::{TlsError, provider};
 
 /// The maximum size of a file with a certificate chain or a key.
 const MAX_FILE_MIB: u64 = 1;
-/// The maximum size of a trust store. It's generous, because some systems add a text
-/// dump of each certificate.
+/// The maximum size of a trust store. It's generous, because some systems store a text dump next to each
+/// certificate.
 const MAX_TRUST_STORE_MIB: u64 = 16;
 /// The maximum number of certificates in a chain.
 const MAX_CHAIN_LEN: usize = 64;
@@ -39,8 +39,8 @@ pub fn certificates(file: &Path) -> Result<Vec<Vec<u8>>, TlsError> {
     Ok(chain)
 }
 
-/// Reads a trust store, which may be as large as a system's CA bundle.
-/// Returns at least one certificate, in DER.
+/// Reads a trust store, which may be as large as a system's CA bundle. Returns at least one certificate, in
+/// DER.
 ///
 /// # Errors
 ///
@@ -81,6 +81,8 @@ impl Pair {
     fn from_parts(chain: Vec<Vec<u8>>, key: PrivateKeyDer<'static>) -> Result<Self, PairError> {
         let signer = provider().key_provider.load_private_key(key).map_err(|_| PairError::UnsupportedKey)?;
 
+        // Compare the keys with this crate's parser, because the check in rustls needs a version 3
+        // certificate.
         let end_entity = chain.first().ok_or(PairError::NoCertificate)?;
         let end_entity = Certificate::parse(end_entity).ok_or(PairError::MalformedCertificate)?;
         if let Some(public_key) = signer.public_key()
@@ -123,7 +125,7 @@ impl fmt::Display for PairError {
     }
 }
 
-/// Reads the first private key in a file that has no passphrase.
+/// Reads the first unencrypted private key from a file.
 fn read_private_key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let content = read_file(file, MAX_FILE_MIB)?;
     let keys = objects(&content, |block| KEY_LABELS.contains(&block.label()) && !block.is_encrypted())

@@ -34,9 +34,9 @@ use rustls::crypto::CryptoProvider;
 
 /// Returns the cryptographic provider for TLS, which is based on *ring*.
 ///
-/// The module must register no exit handler, because an application may still call the module after that
-/// handler has run, and the call would hang. That rules out rustls's default provider, whose random number
-/// generator registers such a handler. The price is that *ring* has no post-quantum key exchange.
+/// The PKCS#11 module must register no exit handler, because an application may still call the module after
+/// that handler has run, and the call would hang. That rules out the default provider of rustls, whose random
+/// number generator registers such a handler. The price is that *ring* has no post-quantum key exchange.
 #[expect(deprecated, reason = "the provider that replaces this one is AWS-LC's")]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())

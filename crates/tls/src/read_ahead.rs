@@ -11,6 +11,7 @@ const CAPACITY: usize = 36 * 1024;
 pub(crate) struct ReadAhead {
     /// Stays empty until the connection carries a long message, because most connections never do.
     buffer: Vec<u8>,
+    /// The range of `buffer` that rustls hasn't read yet.
     unread: Range<usize>,
 }
 
@@ -34,7 +35,8 @@ impl<R: Read> Read for Reader<'_, R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let ReadAhead { buffer, unread } = self.ahead;
 
-        // Read directly until a read fills `out` completely, which indicates a long message.
+        // Bypass the buffer until a read fills `out` completely. That indicates a long message, so allocate
+        // the buffer for the following reads.
         if buffer.is_empty() {
             let read = self.source.read(out)?;
             if read == out.len() {
@@ -43,6 +45,7 @@ impl<R: Read> Read for Reader<'_, R> {
             return Ok(read);
         }
 
+        // Refill the buffer once all of it has been read.
         if unread.start == unread.end {
             *unread = 0..self.source.read(buffer)?;
         }

@@ -20,8 +20,8 @@ pub struct ClientTrust {
     pub anchors: Vec<Vec<u8>>,
     /// Whether the node rejects a client that has no certificate from one of the `anchors`.
     pub enforced: bool,
-    /// Signature algorithms for client certificates, in addition to those of *ring*. The daemon supports more
-    /// algorithms than the client libraries do.
+    /// Signature algorithms for client certificates, in addition to those of *ring*. The daemon supplies
+    /// these, because it supports more algorithms than this crate's provider does.
     pub algorithms: &'static [&'static dyn SignatureVerificationAlgorithm],
 }
 
@@ -31,17 +31,17 @@ pub struct ServerTls(Arc<ServerConfig>);
 
 impl ServerTls {
     /// Creates the configuration of a node that presents `identity`, and accepts clients according to
-    /// `trust`. `tls12` allows TLS 1.2 in addition to TLS 1.3.
+    /// `trust`. `allow_tls12` allows TLS 1.2 in addition to TLS 1.3.
     ///
     /// # Errors
     ///
     /// Returns [`TlsError::Unusable`] if a certificate is malformed.
-    pub fn new(identity: Pair, trust: &ClientTrust, tls12: bool) -> Result<Self, TlsError> {
-        let anchors = Anchors::new(&trust.anchors)?.with_algorithms(trust.algorithms);
+    pub fn new(identity: Pair, trust: &ClientTrust, allow_tls12: bool) -> Result<Self, TlsError> {
+        let anchors = Anchors::new(&trust.anchors)?.with_certificate_algorithms(trust.algorithms);
         let verifier = Arc::new(ClientVerifier { anchors, enforced: trust.enforced });
 
         let mut config = ServerConfig::builder_with_provider(provider())
-            .with_protocol_versions(versions(tls12))
+            .with_protocol_versions(versions(allow_tls12))
             .map_err(TlsError::unusable)?
             .with_client_cert_verifier(verifier)
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity.0)));
@@ -82,8 +82,8 @@ impl ClientCertVerifier for ClientVerifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        // Without hints, a client sends the certificate that it has, and an unauthenticated client doesn't
-        // learn which CAs the cluster trusts.
+        // Send no hints, so that an unauthenticated client doesn't learn which CAs the cluster trusts. A
+        // client then simply sends the certificate that it has.
         &[]
     }
 
@@ -107,7 +107,7 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12(message, certificate, signed, &self.anchors.algorithms)
+        verify_tls12(message, certificate, signed, &self.anchors.handshake_algorithms)
     }
 
     fn verify_tls13_signature(
@@ -116,10 +116,10 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13(message, certificate, signed, &self.anchors.algorithms)
+        verify_tls13(message, certificate, signed, &self.anchors.handshake_algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.anchors.algorithms.supported_schemes()
+        self.anchors.handshake_algorithms.supported_schemes()
     }
 }

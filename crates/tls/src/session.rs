@@ -68,6 +68,7 @@ impl Session {
 
             // No plaintext is buffered, so fetch more records from the socket.
             match self.connection.read_tls(&mut self.read_ahead.reader(SocketIo(stream))) {
+                // This includes the end of the connection, which the next plaintext read reports.
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
                 Err(error) => return Err(error),
@@ -93,14 +94,14 @@ impl Session {
     pub fn write_both(&mut self, stream: &Stream, first: &[u8], second: &[u8]) -> io::Result<()> {
         let mut rest = &mut [first, second].map(IoSlice::new)[..];
         while !rest.is_empty() {
-            let taken = self.connection.writer().write_vectored(rest)?;
-            IoSlice::advance_slices(&mut rest, taken);
+            let accepted_len = self.connection.writer().write_vectored(rest)?;
+            IoSlice::advance_slices(&mut rest, accepted_len);
             self.flush(stream)?;
         }
         Ok(())
     }
 
-    /// Sends `close_notify`. The peer takes this as a promise that this side will send nothing more, and
+    /// Sends `close_notify`. The peer treats this as a promise that this side will send nothing more, and
     /// won't process any more of the peer's data.
     ///
     /// # Errors
@@ -114,7 +115,8 @@ impl Session {
     /// Decrypts and processes the records that have been read from the socket.
     fn process_records(&mut self, stream: &Stream) -> Result<(), HandshakeError> {
         if let Err(error) = self.connection.process_new_packets() {
-            // Try to send the alert that rustls has queued. The peer may already be gone.
+            // Try to send the alert that rustls has queued. Ignore a failure, because the peer may already be
+            // gone.
             let _ = self.flush(stream);
             return Err(HandshakeError::from_rustls(&error));
         }

@@ -1,5 +1,11 @@
 //! [`Client`], the handle to one cluster: its shared state, its view of the cluster, its sessions and its
 //! behavior across a fork. `send.rs` has the methods that send requests.
+//!
+//! The client keeps track of three values that nodes send:
+//!
+//! - The *ticket* proves a login, and is presented to nodes in place of the password.
+//! - The *revision* grows with each change to the cluster's state. Caches are valid until it changes.
+//! - The *membership epoch* is the version of the cluster's list of nodes.
 
 mod authentication;
 pub(crate) mod login;
@@ -28,6 +34,8 @@ use crate::send::{ReconnectPolicy, SendOptions};
 
 /// The value of `renew_at_ms` while there is no ticket to renew.
 const NEVER: u64 = u64::MAX;
+/// The value of `renew_at_ms` that makes the next request renew the ticket.
+const IMMEDIATELY: u64 = 0;
 /// How long caches may rely on a revision before the client checks it with a node again, in milliseconds.
 const MAX_REVISION_AGE_MS: u64 = 1000;
 
@@ -41,13 +49,14 @@ pub struct Client {
     /// The random ID of this process. It's `None` if the operating system provided no random bytes, in which
     /// case the client can't connect.
     pub(crate) instance: Option<InstanceId>,
-    /// The ID of the process that created the original client. Forked children inherit this ID.
+    /// The ID of the process that created the original client. Forked children inherit this ID, and all
+    /// processes that have it share their session objects.
     pub(crate) process_group: Option<InstanceId>,
     pub(crate) state: ForkSafeLock<State>,
 
     /// The generation of the login in `state`, copied here so that requests can read it without the lock.
     pub(crate) login_generation: AtomicU64,
-    /// The highest login generation that has been assigned.
+    /// The highest login generation that has been assigned. A logout resets only `login_generation`.
     last_login_generation: AtomicU64,
     /// When to renew the ticket, in milliseconds since `created`.
     renew_at_ms: AtomicU64,
@@ -56,8 +65,8 @@ pub struct Client {
     pub(crate) revision: AtomicU64,
     /// When the client last checked the revision with a node, in milliseconds since `created`.
     revision_checked_at_ms: AtomicU64,
-    /// An offset for the revisions in replies, which keeps `revision` growing if another cluster replaces
-    /// this one.
+    /// The amount that is added to the revisions in replies. It's 0 unless another cluster has replaced the
+    /// original one at the same address, and it keeps `revision` from going backward in that case.
     pub(crate) revision_offset: AtomicU64,
     /// The latest membership epoch that the client knows.
     pub(crate) epoch: AtomicU64,
@@ -84,7 +93,9 @@ impl Client {
         let watch = Watch::default();
         watch.find_page(&config);
 
-        Self::from_parts(config, Log::NONE, instance, instance, state, watch)
+        // A process that wasn't forked starts a new process group.
+        let process_group = instance;
+        Self::from_parts(config, Log::NONE, instance, process_group, state, watch)
     }
 
     fn from_parts(
@@ -156,6 +167,7 @@ impl Client {
         }
 
         match self.fetch_cluster(ReconnectPolicy::Reconnect) {
+            // The wait has timed out. Probe once more, to report the token as absent instead of as failed.
             Err(error) if error.code == ReturnCode::DEVICE_ERROR => {
                 self.reconnect_timed_out.store(true, Ordering::Relaxed);
                 self.probe()
@@ -188,7 +200,8 @@ impl Client {
         let age = now.saturating_sub(self.revision_checked_at_ms.load(Ordering::Acquire));
 
         if age >= MAX_REVISION_AGE_MS {
-            // An error can be ignored here, because the operation that uses the cache will fail on its own.
+            // Every reply updates `revision`, so the response itself isn't needed. An error can be ignored
+            // too, because the operation that uses the cache will fail on its own.
             let options = SendOptions { reconnect: ReconnectPolicy::TryOnce, ..SendOptions::default() };
             let _ = self.send(&Request::Ping, options);
             self.revision_checked_at_ms.store(now, Ordering::Release);
@@ -210,6 +223,7 @@ impl Client {
     /// Closes a session on each node where it has state. Errors are only logged, because an unreachable node
     /// has lost that state anyway.
     pub fn close_session(&self, session: u64) {
+        // Check under the read lock first, so that a session without state doesn't need the write lock.
         if !self.state.read().sessions.contains_key(&session) {
             return;
         }
@@ -246,9 +260,9 @@ impl Client {
 
     /// Creates the client for a forked child. Call this in the child.
     ///
-    /// The new client is another instance in the same process group, and opens its own connections. Once a
-    /// node has accepted such a connection, the client silently closes the inherited connections to that
-    /// node. Its first request exchanges the parent's ticket for a ticket of its own.
+    /// The new client has its own instance ID but the parent's process group, and opens its own connections.
+    /// Once a node has accepted such a connection, the client silently closes the inherited connections to
+    /// that node. The client's first request exchanges the parent's ticket for a new one.
     pub fn fork_child(&self) -> Self {
         let state = match self.state.read_in_child() {
             Some(state) => state.in_child(),
@@ -267,20 +281,22 @@ impl Client {
             Self::from_parts(self.config.clone(), self.log, random_id(), self.process_group, state, watch);
         child.removals = self.removals.in_child();
 
-        // An inherited ticket is due for renewal immediately, which gives the child its own ticket.
         child.login_generation.store(generation, Ordering::Release);
         child.last_login_generation.store(generation, Ordering::Release);
-        child.renew_at_ms.store(if generation == NO_LOGIN { NEVER } else { 0 }, Ordering::Release);
+
+        // Renew an inherited ticket with the first request, which gives the child its own ticket.
+        let renew_at_ms = if generation == NO_LOGIN { NEVER } else { IMMEDIATELY };
+        child.renew_at_ms.store(renew_at_ms, Ordering::Release);
 
         child.revision.store(self.revision(), Ordering::Release);
         child.revision_offset.store(self.revision_offset.load(Ordering::Acquire), Ordering::Release);
         child.epoch.store(self.epoch.load(Ordering::Acquire), Ordering::Release);
-        child.round_robin.set_strict(self.round_robin.is_strict());
+        child.round_robin.set_switches_every_request(self.round_robin.switches_every_request());
         child.has_connected.store(self.has_connected.load(Ordering::Acquire), Ordering::Release);
         child
     }
 
-    /// Returns the number of milliseconds since the client was created.
+    /// Returns the number of milliseconds since the client was created. The result is less than [`NEVER`].
     pub(crate) fn now_ms(&self) -> u64 {
         u64::try_from(self.created.elapsed().as_millis()).unwrap_or(NEVER - 1)
     }
@@ -302,16 +318,19 @@ impl Client {
         info
     }
 
-    /// Does the part of [`Self::update_cluster`] that needs the write lock. Returns whether `info` describes
-    /// a different cluster than the client knew before.
+    /// Implements the step of [`Self::update_cluster`] that needs the write lock. Returns whether `info`
+    /// describes a different cluster than the client knew before.
     fn store_cluster(&self, state: &mut State, info: &Arc<ClusterInfo>) -> bool {
-        let was_replaced = match &state.cluster {
-            Some(known) if known.serial != info.serial => true,
-            Some(known) if known.epoch > info.epoch => return false,
-            _ => false,
-        };
+        let was_replaced = state.cluster.as_ref().is_some_and(|known| known.serial != info.serial);
+        let is_outdated = state.cluster.as_ref().is_some_and(|known| known.epoch > info.epoch);
 
-        // The new cluster's revisions may be lower. The offset makes caches see a change nonetheless.
+        // The epochs of different clusters can't be compared, so a replacement is never outdated.
+        if is_outdated && !was_replaced {
+            return false;
+        }
+
+        // The new cluster's revisions may be lower than the old cluster's. Continue above the highest
+        // revision seen so far, so that caches see a change.
         if was_replaced {
             let offset = self.revision().saturating_add(1);
             self.revision_offset.store(offset, Ordering::Release);
@@ -319,9 +338,12 @@ impl Client {
         }
 
         self.epoch.store(info.epoch, Ordering::Release);
-        self.round_robin.set_strict(info.is_limited || self.has_plan());
-        state.node_pools =
-            selection::update_pools(&state.node_pools, &info.members, self.config.tls.is_some());
+
+        // Switching nodes after every request spreads the load over nodes with a limited capacity, and makes
+        // the nodes that calls reach under a fault plan predictable.
+        self.round_robin.set_switches_every_request(info.is_limited || self.has_plan());
+        let has_tls = self.config.tls.is_some();
+        state.node_pools = selection::update_pools(&state.node_pools, &info.members, has_tls);
         state.cluster = Some(Arc::clone(info));
         was_replaced
     }

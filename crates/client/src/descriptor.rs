@@ -61,6 +61,7 @@ impl<T: Identify> DerefMut for Guarded<T> {
 impl<T: Identify> Drop for Guarded<T> {
     fn drop(&mut self) {
         // If the descriptor's number now belongs to the application, closing it would close the wrong file.
+        // Leak the value instead.
         if !self.is_ours() {
             std::mem::forget(self.inner.take());
         }

@@ -43,10 +43,11 @@ impl<T> ForkSafeLock<T> {
         change(&mut self.value.write().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Blocks new writers, and waits for the active writers to finish. Call this before a fork.
+    /// Blocks new writers, and waits for the active writers to finish. Call this before a fork. If the wait
+    /// times out, the fork proceeds anyway, and [`Self::read_in_child`] may return `None`.
     pub(crate) fn stop_writers(&self) {
         self.in_progress.fetch_add(ONE_FORK, Ordering::SeqCst);
-        wait_until(|| self.in_progress.load(Ordering::SeqCst).is_multiple_of(ONE_FORK));
+        wait_until(|| writer_count(self.in_progress.load(Ordering::SeqCst)) == 0);
     }
 
     /// Unblocks writers. Call this in the parent after the fork.
@@ -55,7 +56,8 @@ impl<T> ForkSafeLock<T> {
     }
 
     /// Reads the value in a forked child without blocking, since no thread is left there to release the lock.
-    /// Returns `None` if the process forked in the middle of a write, without calling [`Self::stop_writers`].
+    /// Returns `None` if the process forked in the middle of a write, for example because it didn't call
+    /// [`Self::stop_writers`].
     pub(crate) fn read_in_child(&self) -> Option<RwLockReadGuard<'_, T>> {
         match self.value.try_read() {
             Ok(value) => Some(value),
@@ -85,11 +87,18 @@ impl Drop for WriterGuard<'_> {
     }
 }
 
+/// Extracts the number of active writers from a value of `in_progress`.
+const fn writer_count(in_progress: u32) -> u32 {
+    in_progress % ONE_FORK
+}
+
 /// Counts a new writer and returns true, unless a fork is pending.
 fn try_add_writer(in_progress: &AtomicU32) -> bool {
-    in_progress
-        .try_update(Ordering::SeqCst, Ordering::SeqCst, |count| (count < ONE_FORK).then_some(count + 1))
-        .is_ok()
+    let update = in_progress.try_update(Ordering::SeqCst, Ordering::SeqCst, |count| {
+        let is_fork_pending = count >= ONE_FORK;
+        if is_fork_pending { None } else { Some(count + 1) }
+    });
+    update.is_ok()
 }
 
 /// Polls until `done` returns true. Returns false if that hasn't happened after [`MAX_POLLS`] polls.

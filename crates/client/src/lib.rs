@@ -1,9 +1,9 @@
 //! The client library of a Strongroom cluster: configuration, node selection, failover,
 //! login and fork safety.
 //!
-//! [`Config`] lists the clusters and their nodes' addresses. A [`Client`] sends requests to one cluster, and
-//! [`Client::send`] is the place to start reading. A [`CryptoUser`] wraps a client with a persistent login
-//! and typed calls.
+//! A cluster consists of *nodes*, which are emulated HSMs with the same users and keys. [`Config`] lists the
+//! clusters and their nodes' addresses. A [`Client`] sends requests to one cluster, and [`Client::send`] is
+//! the place to start reading. A [`CryptoUser`] wraps a client with a persistent login and typed calls.
 //!
 //! This crate runs inside applications, which load it through the PKCS#11 module or the libraries for OpenSSL
 //! and Java. It therefore starts no threads, and installs no signal handlers, exit handlers or thread-local
@@ -11,7 +11,8 @@
 
 #![forbid(unsafe_code)]
 
-// The unit tests share `tests/common/mod.rs` with the integration tests, and that file names this crate.
+// The unit tests share `tests/common/mod.rs` with the integration tests. That file imports this crate by its
+// external name, so the name must also resolve inside the crate.
 #[cfg(test)]
 extern crate self as strongroom_client;
 

@@ -3,7 +3,7 @@
 
 use strongroom_model::{Blob, Error, Result, ReturnCode, UserName};
 
-/// The UTF-8 byte-order mark. A PIN starts with one if the application read it from a file that has one.
+/// The UTF-8 byte-order mark. A PIN may start with it if the application read the PIN from a text file.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Splits a PIN into the user name, if it has one, and the password.
@@ -32,7 +32,7 @@ pub fn without_mark(text: &[u8]) -> &[u8] {
 /// Converts a PIN to a password that matches only the exact same bytes, which is how SoftHSM compares PINs.
 ///
 /// Nodes ignore a byte-order mark before a password, and line endings after it. A PIN that has either one is
-/// therefore wrapped in zero bytes, which makes those characters significant.
+/// therefore wrapped in zero bytes. Those characters are then in the middle, where nodes don't ignore them.
 pub fn exact(pin: &[u8]) -> Blob {
     if pin.starts_with(BYTE_ORDER_MARK) || pin.ends_with(b"\n") || pin.ends_with(b"\r") {
         return Blob::from([&[0], pin, &[0]].concat());

@@ -1,5 +1,8 @@
 //! The failover loop, which sends a request to one node after another until a node responds.
 //!
+//! In one *round*, each eligible node gets one attempt. If all attempts fail, the next round starts after a
+//! delay. A request for a session object is *pinned* to the only node that has the object.
+//!
 //! This file selects the nodes to try, and decides when to give up. The layers below it are in `send/`:
 //!
 //! - `to_node.rs` picks or opens a connection to the selected node.
@@ -28,6 +31,9 @@ use crate::nodes::node_pool::NodePool;
 use crate::nodes::round_robin;
 use crate::nodes::selection::{self, Route};
 
+/// The session ID for requests that belong to no PKCS#11 session.
+pub(crate) const NO_SESSION: u64 = 0;
+
 /// The delay after the first round in which all nodes failed. It grows by a factor of 1.5 after each round.
 const INITIAL_ROUND_DELAY: Duration = Duration::from_millis(10);
 /// The maximum delay between two rounds.
@@ -43,14 +49,14 @@ pub struct SendOptions<'a> {
     pub route: Route,
     /// The session that owns any session objects and multi-part operations that the request creates.
     pub session: u64,
-    /// Additions to the request. A request with approvals or with the ACL of a new key isn't retried after
-    /// its response was lost.
+    /// Additions to the request. A request with quorum approvals or with the ACL of a new key isn't retried
+    /// after its response was lost.
     pub extras: Option<&'a Extras>,
     /// Whether to keep trying if no node is reachable.
     pub reconnect: ReconnectPolicy,
-    /// The payload for a request whose own payload ([`Request::last_data`]) is left empty. The client sends
-    /// it without copying it into a frame, which is worthwhile from [`strongroom_wire::MIN_LONG_DATA_LEN`]
-    /// bytes on.
+    /// A long payload for the request, whose own payload ([`Request::last_data`]) must then be empty. The
+    /// client sends this slice without copying it into a frame, which is worthwhile for at least
+    /// [`strongroom_wire::MIN_LONG_DATA_LEN`] bytes.
     pub long_data: &'a [u8],
     /// An output buffer for the payload of the response to a request with `long_data`. The client may leave
     /// the buffer unused, and return the payload in the response instead.
@@ -84,7 +90,7 @@ struct PendingRequest<'a> {
     request: &'a Request,
     session: u64,
     extras: Option<&'a Extras>,
-    long_data: &'a [u8],
+    long_payload: &'a [u8],
     destination: Option<&'a Destination<'a>>,
     /// The only node that may receive the request, if the route allows just one.
     pinned_node: Option<NodeId>,
@@ -114,8 +120,8 @@ enum Round {
 /// The growing delays between rounds, up to a total timeout.
 struct Backoff {
     timeout: Duration,
-    /// The end of the first failed round. It's set lazily, so that a successful request
-    /// never reads the clock.
+    /// The end of the first failed round. It's set lazily, so that a successful request never reads the
+    /// clock.
     started: Option<Instant>,
     delay: Duration,
 }
@@ -147,13 +153,16 @@ impl Client {
     /// - `CKR_KEY_HANDLE_INVALID` or `CKR_OBJECT_HANDLE_INVALID` if the node with the request's session
     ///   object has stopped.
     pub fn send(&self, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
-        // Renew an aging ticket first, unless the request needs no login, or itself renews or ends the login.
+        // Renew the login's ticket if its renewal time has come. Skip that if the request needs no login, or
+        // if the request itself renews or ends the login.
         if !matches!(request, Request::Info | Request::Renew | Request::Logout | Request::CloseSession) {
             self.renew_if_due();
         }
 
         let mut failed_node = None;
         let mut result = self.try_nodes(request, &options, &mut failed_node);
+
+        // If the node with a context-specific login has stopped, fall back to any node that has the key.
         if let Route::Authenticated { key, .. } = options.route
             && result.as_ref().is_err_and(may_try_without_authentication)
         {
@@ -161,6 +170,8 @@ impl Client {
             result = self.try_nodes(request, &options, &mut failed_node);
         }
 
+        // Bookkeeping requests don't belong to the application's call, so their failures aren't saved.
+        // Skipping them also keeps the delivery of a report from triggering further reports.
         if !request.is_beside_call(options.extras) {
             match &result {
                 Ok(_) => self.send_queued_reports(),
@@ -192,7 +203,8 @@ impl Client {
                 Round::Failed(failures) => failures,
             };
 
-            // Session state exists on one node only, so it's gone for good once that node has stopped.
+            // A pinned request needs state that only its node has. That state is lost if the node has
+            // stopped, so don't wait for a restart.
             if let Some(node) = pending.pinned_node
                 && failures.all_stopped()
             {
@@ -226,7 +238,7 @@ impl Client {
             let may_batch = std::mem::take(&mut attempts.may_batch);
             match self.send_to_node(&node_pool, pending, may_batch) {
                 Ok(Some(reply)) => return attempts.handle_reply(&node_pool, reply).map(Round::Responded),
-                // The address belongs to a different node than the pinned one.
+                // The address belongs to a different node than the pinned one, so try the next address.
                 Ok(None) => {}
                 Err(failure) => attempts.handle_failure(&node_pool, failure, &mut failures)?,
             }
@@ -237,7 +249,7 @@ impl Client {
 
     /// Counts a request as in flight, and determines the node at which each round starts.
     fn prepare<'a>(&'a self, request: &'a Request, options: &SendOptions<'a>) -> PendingRequest<'a> {
-        let SendOptions { route, session, extras, long_data, destination, .. } = *options;
+        let SendOptions { route, session, extras, long_data: long_payload, destination, .. } = *options;
         let extras = extras.filter(|extras| !extras.is_empty());
         let pinned_node = route.pinned_node();
         let in_flight = self.wait.start_request();
@@ -245,10 +257,12 @@ impl Client {
         let position = if let Some(process_group) = self.process_group
             && (matches!(request, Request::Logout) || request.makes_session_object())
         {
-            // A process group keeps all its session objects on one node, because an operation can combine
-            // only objects on the same node. A logout goes to that node too, to delete them.
+            // A process and its forked children keep all their session objects on one node, because an
+            // operation can combine only objects on the same node. A logout goes to that node too, to delete
+            // them.
             round_robin::position_for(process_group)
         } else if pinned_node.is_some() {
+            // The position is unused, because only one node is eligible.
             0
         } else if self.only_observes(request, extras) {
             // Requests that only observe don't advance the round robin, so recording a program doesn't change
@@ -258,7 +272,16 @@ impl Client {
             self.round_robin.advance()
         };
 
-        PendingRequest { request, session, extras, long_data, destination, pinned_node, position, in_flight }
+        PendingRequest {
+            request,
+            session,
+            extras,
+            long_payload,
+            destination,
+            pinned_node,
+            position,
+            in_flight,
+        }
     }
 
     fn next_node(&self, pending: &PendingRequest<'_>, tried: &[Arc<NodePool>]) -> Option<Arc<NodePool>> {
@@ -271,13 +294,13 @@ impl Client {
 
 impl PendingRequest<'_> {
     fn has_single_use_extras(&self) -> bool {
-        self.extras.is_some_and(|extras| !extras.allow_retry())
+        self.extras.is_some_and(|extras| !extras.allows_retry())
     }
 
     fn may_batch(&self) -> bool {
         self.in_flight.should_batch()
             && self.extras.is_none()
-            && self.long_data.is_empty()
+            && self.long_payload.is_empty()
             && self.request.may_be_batched()
     }
 }
@@ -290,6 +313,7 @@ impl Attempts<'_> {
         }
 
         let response = reply.result?;
+        // The handshake has identified every node that can reply, so this doesn't fail in practice.
         let node = node_pool.node().ok_or(UnexpectedResponse)?;
         Ok(NodeResponse { node, response })
     }
@@ -301,7 +325,7 @@ impl Attempts<'_> {
         failure: SendError,
         failures: &mut NodeFailures,
     ) -> Result<()> {
-        if self.rules.allow_retry(&failure) {
+        if self.rules.take_retry(&failure) {
             failures.add(node_pool, &failure);
             if let SendError::Disconnected(error) | SendError::Busy(error) = failure {
                 self.last_rejection = Some(error);
@@ -341,8 +365,8 @@ impl Backoff {
     }
 }
 
-/// Returns whether another round may follow a failed one. A round without any failures had no eligible node
-/// to try, so waiting wouldn't help.
+/// Returns whether another round may follow a failed one. If `failures` is empty, the round had no eligible
+/// node to try, so waiting wouldn't help.
 fn may_reconnect(policy: ReconnectPolicy, failures: &NodeFailures) -> bool {
     policy == ReconnectPolicy::Reconnect
         && !IS_PROCESS_EXITING.load(Ordering::Relaxed)

@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// A value on cache lines of its own. Every request writes such a value, and the padding keeps those writes
+/// A value on cache lines of its own, for counters that every request writes. The padding keeps those writes
 /// from slowing down the readers of neighboring fields.
 #[derive(Debug)]
 #[repr(align(128))]

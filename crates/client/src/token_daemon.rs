@@ -1,4 +1,9 @@
 //! Finds the daemon that serves a token in SoftHSM mode, and starts that daemon if it isn't running.
+//!
+//! In SoftHSM mode, the PKCS#11 module replaces SoftHSM's library, and each token's directory is served by a
+//! daemon of its own. The daemon's sockets are in its *home directory*. Before a client connects to the
+//! daemon's nodes, it performs a handshake on the *gate* socket ([`strongroom_wire::token_gate`]), in which
+//! each side checks that the other may access the token.
 
 use std::ffi::OsStr;
 use std::io;
@@ -26,30 +31,35 @@ const OTHER_USER_TIMEOUT: Duration = Duration::from_secs(2);
 const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a daemon may take to start or to finish a handshake. Either can include importing a large token.
 const WORK_TIMEOUT: Duration = Duration::from_secs(60);
-/// The maximum number of daemons that one call starts, if each of them exits before it responds.
+/// The maximum number of times that one call starts a daemon, if each daemon exits before it responds.
 const MAX_STARTS: usize = 8;
 /// The maximum number of attempts to acquire the lock on the stored PIN.
 const MAX_LOCK_ATTEMPTS: usize = 1000;
+/// The user ID for a peer whose user can't be determined. No OS user has this ID.
+const UNKNOWN_USER: u32 = u32::MAX;
 
 /// A handle for reaching a token's daemon in SoftHSM mode. The daemon isn't necessarily running.
 #[derive(Debug)]
 pub struct TokenDaemon {
     directory: TokenDirectory,
-    /// Whether SoftHSM wrote the token. This is cached, because the process may lose access
-    /// to the token's files.
-    is_of_softhsm: bool,
+    /// Whether the token's files were written by SoftHSM itself, instead of by Strongroom. This is cached,
+    /// because the process may lose access to the files.
+    is_written_by_softhsm: bool,
     slot: u64,
     /// The path of the `strongroom` command, which starts the daemon.
     command: PathBuf,
+    /// The `strongroom run` or `strongroom explore` under which this process runs, if any.
     run: Option<Run>,
     /// The daemon's home directory at the time when the token was found.
     home: PathBuf,
     /// The address of the handshake socket in `home`.
     gate: Address,
-    /// The token's access secret, cached for a process that later gives up its permission to read the token.
+    /// The secret that proves access to the token's files. It's cached for a process that later gives up its
+    /// permission to read them.
     secret: OnceLock<AccessSecret>,
     /// Whether a handshake has succeeded in `home`. Until then, any OS user could own that directory.
     is_verified: AtomicBool,
+    /// Whether an error has been printed to standard error, which happens only once.
     has_reported_error: AtomicBool,
     /// The daemon's last warning, which isn't printed again.
     last_warning: Mutex<String>,
@@ -104,7 +114,7 @@ impl TokenDaemon {
             .map(|run| Run { directory: run, exploration: directory_in_variable(gate::EXPLORE_VARIABLE) });
 
         Ok(Arc::new(Self {
-            is_of_softhsm: directory.is_written_by_softhsm(),
+            is_written_by_softhsm: directory.is_written_by_softhsm(),
             directory,
             slot,
             command: command.to_owned(),
@@ -126,7 +136,7 @@ impl TokenDaemon {
 
     /// Returns whether SoftHSM wrote the token.
     pub const fn is_of_softhsm(&self) -> bool {
-        self.is_of_softhsm
+        self.is_written_by_softhsm
     }
 
     /// Returns the configuration for the token's client.
@@ -138,7 +148,7 @@ impl TokenDaemon {
     ///
     /// Returns `CKR_GENERAL_ERROR` if the run's options can't be read.
     pub fn client_config(self: &Arc<Self>) -> Result<ClusterConfig> {
-        let options = self.run_options()?.unwrap_or_else(|| ClusterConfig::new("", Vec::new()));
+        let options = self.run_options()?.unwrap_or_else(|| ClusterConfig::new(gate::CLUSTER, Vec::new()));
         let nodes = (0..gate::NODES)
             .map(|node| Endpoint::Unix(socket_path(&self.home, format!("{}-{node}.sock", gate::CLUSTER))))
             .collect();
@@ -152,7 +162,8 @@ impl TokenDaemon {
         })
     }
 
-    /// Returns the client options that the daemon has for this token's run, if there are any.
+    /// Fetches from the daemon the client options that a `strongroom run` has set for this token, if any.
+    /// Only under such a run does this start the daemon.
     fn run_options(&self) -> Result<Option<ClusterConfig>> {
         // A failure to reach the daemon can be ignored here. The first call that needs the daemon reports it.
         let daemon = match self.run {
@@ -175,15 +186,15 @@ impl TokenDaemon {
         self.find_or_start().map_err(|error| self.report_error(ReturnCode::DEVICE_ERROR, &error))
     }
 
-    /// Stores the PIN of a login for later handshakes, or removes the PIN for `None`. This applies only to
-    /// tokens that SoftHSM wrote.
+    /// Stores the PIN of a login for later handshakes, and passes it to the daemon. `None` removes the stored
+    /// PIN. This applies only to tokens that SoftHSM wrote.
     pub fn set_login(&self, login: Option<(Role, &[u8])>) {
-        if !self.is_of_softhsm {
+        if !self.is_written_by_softhsm {
             return;
         }
 
-        // Other threads hold the lock only briefly, but after a fork it may never be released.
-        // So don't block.
+        // Other threads hold the lock only briefly, but after a fork it may never be released. So try a
+        // limited number of times instead of blocking.
         for _ in 0..MAX_LOCK_ATTEMPTS {
             if let Ok(mut pin) = self.pin.try_write() {
                 *pin = login.map(|(role, pin)| (role, Blob::from(pin)));
@@ -192,8 +203,8 @@ impl TokenDaemon {
             std::thread::yield_now();
         }
 
-        // Repeat the handshake, because only with the PIN can the daemon find private objects that it's
-        // unable to read. An error can be ignored here, since the next call reports it.
+        // Repeat the handshake to pass the PIN to the daemon, which needs the PIN to find out whether any
+        // private objects are unreadable. An error can be ignored here, since the next call reports it.
         if login.is_some() {
             let _ = self.find_or_start();
         }
@@ -204,6 +215,7 @@ impl TokenDaemon {
         self.is_verified.load(Ordering::Relaxed)
     }
 
+    /// Performs the handshake with the running daemon, or else starts a daemon and performs it with that one.
     fn find_or_start(&self) -> Result<RunningDaemon, DaemonError> {
         if let Some(daemon) = self.handshake(&self.home)? {
             return Ok(daemon);
@@ -219,10 +231,12 @@ impl TokenDaemon {
             }
 
             // If SoftHSM created or deleted an object during the start, the new daemon was outdated
-            // immediately. Such attempts are limited by time instead of by `MAX_STARTS`.
+            // immediately. Ignore the result of such an attempt, and limit the retries by time instead of by
+            // `MAX_STARTS`.
             let has_token_changed =
-                self.is_of_softhsm && files::stamp(self.directory.path()).ok() != stamp_before;
+                self.is_written_by_softhsm && files::stamp(self.directory.path()).ok() != stamp_before;
             if !has_token_changed {
+                // An error is final. Otherwise, the daemon exited before it responded, so start another one.
                 attempt?;
                 starts += 1;
             } else if started.elapsed() > WORK_TIMEOUT {
@@ -242,6 +256,8 @@ impl TokenDaemon {
         self.handshake(&home)
     }
 
+    /// Starts a daemon, and waits until it reports its status. A daemon that exits without a message isn't an
+    /// error here, because the following handshake finds out whether one is running.
     fn start(&self, home: &Path) -> Result<(), DaemonError> {
         if is_privileged() {
             return Err(DaemonError::Privileged);
@@ -280,6 +296,7 @@ impl TokenDaemon {
         }
 
         let request = Request {
+            // Without the secret, send zeros. The daemon needs no proof from root or from its own OS user.
             proof: secret.map(|secret| secret.prove(Prover::Client)).unwrap_or_default(),
             run: self.run.clone(),
             pin: self.pin.try_read().ok().and_then(|pin| pin.clone()),
@@ -310,17 +327,18 @@ impl TokenDaemon {
         home: &Path,
         secret: Option<&AccessSecret>,
     ) -> Result<Option<Greeting>, DaemonError> {
-        let user = stream.peer_process().map_or(u32::MAX, |peer| peer.uid);
+        let user = stream.peer_process().map_or(UNKNOWN_USER, |peer| peer.uid);
         if AccessSecret::is_exempt(user) {
             return receive(stream, GREETING_TIMEOUT).map_err(|_| DaemonError::Unresponsive(home.to_owned()));
         }
 
-        // No proof is enough for a token that SoftHSM wrote. The handshake would reveal the PIN, and
-        // permission to read the token's files doesn't entitle a user to the PIN.
+        // For a token that SoftHSM wrote, reject another user's daemon even if its proof is valid. The
+        // handshake would reveal the PIN, and permission to read the token's files doesn't entitle a user to
+        // the PIN.
         match receive::<Greeting>(stream, OTHER_USER_TIMEOUT) {
             Ok(None) => Ok(None),
             Ok(Some(greeting))
-                if !self.is_of_softhsm
+                if !self.is_written_by_softhsm
                     && secret.is_some_and(|secret| secret.verify(Prover::Daemon, user, &greeting.proof)) =>
             {
                 Ok(Some(greeting))
@@ -333,6 +351,7 @@ impl TokenDaemon {
     fn access_secret(&self) -> Option<AccessSecret> {
         let Some(secret) = self.directory.access_secret() else { return self.secret.get().cloned() };
 
+        // Only the first secret is cached, so this fails harmlessly on later calls.
         let _ = self.secret.set(secret.clone());
         Some(secret)
     }

@@ -1,14 +1,18 @@
-//! The JSON form of a [`CallRecord`]. A recording has one such object on each line.
+//! The JSON form of a [`CallRecord`]. A recording of calls is a file with one such object on each line.
+//!
+//! A record stores some of its details as *pseudo-arguments*, which are entries with reserved names in its
+//! list of arguments. In JSON, they become members of the line itself instead of members of `arguments`.
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use strongroom_model::DateTime;
 
 use crate::calls::{Argument, CallRecord, HANDLES, INHERITED, NO_FORECAST, TWIN, TemplateValue};
 
-/// The pseudo-arguments of a record, which become members of the line itself instead of its `arguments`.
+/// The names of the pseudo-arguments.
 const PSEUDO_ARGUMENTS: [&str; 4] = [TWIN, NO_FORECAST, HANDLES, INHERITED];
 
-/// One line of a recording: a call's record, and the name of the call's saved stack if there is one.
+/// One line of a recording: a call's record, and the name under which the call's stack trace was saved, if
+/// any.
 #[derive(Clone, Copy, Debug)]
 pub struct CallLine<'a>(pub &'a CallRecord, pub Option<&'a str>);
 
@@ -59,6 +63,7 @@ fn serialize_optional<M: SerializeMap>(
 fn serialize_pseudo_arguments<M: SerializeMap>(line: &mut M, record: &CallRecord) -> Result<(), M::Error> {
     serialize_optional(line, NO_FORECAST, arguments_named(record, NO_FORECAST).next())?;
 
+    // These two can occur several times, so they become arrays.
     for name in [TWIN, HANDLES] {
         let values: Vec<_> = arguments_named(record, name).collect();
         if !values.is_empty() {
@@ -119,7 +124,7 @@ impl Serialize for JsonAttribute<'_> {
 }
 
 /// Formats microseconds since the Unix epoch as an RFC 3339 timestamp in UTC.
-pub fn recorded_time(time: u64) -> String {
-    let DateTime { year, month, day, hour, minute, second } = DateTime::from_unix(time / 1_000_000);
-    format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:06}Z", time % 1_000_000)
+pub fn recorded_time(micros: u64) -> String {
+    let DateTime { year, month, day, hour, minute, second } = DateTime::from_unix(micros / 1_000_000);
+    format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:06}Z", micros % 1_000_000)
 }

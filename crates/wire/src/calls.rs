@@ -1,8 +1,9 @@
-//! The messages about PKCS#11 calls that a library and the daemon exchange while the cluster has a fault plan
-//! or its calls are being recorded.
+//! The messages about PKCS#11 calls that a library and the daemon exchange. They are sent while calls are
+//! being recorded, or while the cluster has a *fault plan*, which is a list of failures to inject into calls.
 //!
 //! Before a call, the library sends a [`CallNotification`], and the daemon responds with a
-//! [`CallEvaluation`]. After the call, the library sends a [`CallRecord`] for the recording.
+//! [`CallEvaluation`]. Its *verdict* decides whether the call proceeds or fails. After the call, the library
+//! sends a [`CallRecord`] for the recording.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Error, Handle, MechanismType, NodeId, ReturnCode, UnusualAnswer, at_most};
@@ -16,14 +17,18 @@ pub const MAX_ARGUMENTS: usize = 128;
 /// The maximum number of returned handles in a [`CallRecord`].
 pub const MAX_RECORDED_HANDLES: usize = 16;
 
-// A new field in `CallRecord` would change the protocol, so extra information travels in pseudo-arguments. No
-// PKCS#11 function has an argument with one of the following names.
+/// The first protocol that has [`CallVerdict::Answers`].
+const UNUSUAL_ANSWERS_PROTOCOL: u16 = 16;
+
+// A new field in `CallRecord` would change the protocol. Extra information therefore travels in
+// *pseudo-arguments*, which are entries of `CallRecord::arguments` with names that no PKCS#11 function uses.
 
 /// The pseudo-argument that marks a record as the report of a call that the module itself rejected.
 const REFUSAL: &str = "refusal";
-/// The pseudo-argument that describes what a twin rejected in the call.
+/// The pseudo-argument that describes what a twin rejected in the call. A *twin* is a cluster whose module
+/// imitates another device.
 pub(crate) const TWIN: &str = "twin";
-/// The pseudo-argument with the reason why the call has no CloudHSM forecast.
+/// The pseudo-argument with the reason why AWS CloudHSM's result for the call can't be predicted.
 pub(crate) const NO_FORECAST: &str = "no_forecast";
 /// The pseudo-argument for a handle that the call returned. It occurs once for each handle.
 pub(crate) const HANDLES: &str = "handles";
@@ -55,8 +60,8 @@ pub enum CallQuery {
     /// and no fault fires.
     #[serde(rename = "Facts")]
     Context,
-    /// Requests the final verdict, after the daemon has responded with
-    /// [`CallVerdict::Waits`] and this number.
+    /// Requests the final verdict on a call. The number comes from the daemon's earlier
+    /// [`CallVerdict::Waits`].
     Rest(u64),
     /// Like [`Self::Verdict`], for a session that has been idle for this many milliseconds.
     /// Requires protocol 18.
@@ -75,18 +80,20 @@ impl CallQuery {
 pub struct CallEvaluation {
     /// The effect of the fault plan on the call.
     pub verdict: CallVerdict,
-    /// The daemon's part of the call's record. In the response to [`CallQuery::Rest`], only `fault` is set.
+    /// The fields of the call's record that only the daemon knows. In the response to [`CallQuery::Rest`],
+    /// only `fault` is set.
     #[serde(rename = "facts")]
     pub context: CallContext,
     /// Whether the cluster still has a fault plan or is being recorded.
     pub is_watched: bool,
 }
 
-/// The part of a call's record that only the daemon knows: the values by which a fault plan selects the call,
-/// and the fault that fired.
+/// The fields of a call's record that only the daemon knows. They are the values by which a fault plan can
+/// select the call, and the fault that hit it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallContext {
-    /// The call's sequence number among the calls of its function, or `None` if no plan can make it fail.
+    /// The call's sequence number among the calls of its function, or `None` if faults can't be injected into
+    /// it.
     pub nth: Option<u64>,
     /// The number by which a fault plan selects the calling process.
     pub process: Option<u64>,
@@ -96,7 +103,7 @@ pub struct CallContext {
     pub key: Option<String>,
     /// The line number, in the fault plan, of the fault that hit the call.
     pub fault: Option<u64>,
-    /// The source of the cluster's fault plan.
+    /// Where the cluster's fault plan came from.
     pub plan: Option<String>,
 }
 
@@ -126,7 +133,7 @@ pub struct CallRecord {
     pub program: Option<String>,
     /// The mechanism of the call, or of the operation that the call continues.
     pub mechanism: Option<MechanismType>,
-    /// The part of the record that the daemon supplied before the call.
+    /// The fields that the daemon supplied before the call.
     #[serde(rename = "facts")]
     pub context: CallContext,
 }
@@ -157,7 +164,7 @@ impl CallRecord {
         self
     }
 
-    /// Adds descriptions of what a twin rejected, or would reject, in this call.
+    /// Adds descriptions of what the imitated device (the twin) rejected, or would reject, in this call.
     #[must_use]
     pub fn with_twin_refusals(mut self, rejections: &[String]) -> Self {
         for rejection in rejections {
@@ -171,8 +178,9 @@ impl CallRecord {
 
     /// Converts the record to a failure report, if the record stands for a call that the module rejected.
     ///
-    /// Modules older than protocol 18 have no `ReportFailure` request, and send such a record instead. The
-    /// record doesn't belong in a recording.
+    /// Modules older than protocol 18 have no `ReportFailure` request, and send such a record instead. Its
+    /// arguments are the error message and, optionally, the key's handle. The record doesn't belong in a
+    /// recording.
     pub fn refusal(&self) -> Option<FailureReport> {
         let (message, key) = match self.arguments.as_slice() {
             [(name, Argument::Text(message))] if name == REFUSAL => (message, None),
@@ -231,23 +239,25 @@ pub enum CallVerdict {
     Begins,
     /// The call fails with this error.
     Fails(Error),
-    /// The verdict is pending, because the fault takes time or may stop the node. The library gets the
-    /// [`CallContext`] first, and then sends [`CallQuery::Rest`] with this number to get the final verdict.
+    /// The verdict is pending, because the fault takes time or may stop the node. This response delivers the
+    /// [`CallContext`] before that happens. The library then sends [`CallQuery::Rest`] with this number to
+    /// get the final verdict.
     Waits(u64),
-    /// The call proceeds, and the module returns this unusual result. Requires protocol 16.
+    /// The call proceeds, and the module returns this legal but unusual result. Requires protocol 16.
     Answers(UnusualAnswer),
 }
 
 impl CallVerdict {
     /// Returns [`Self::Answers`], or `None` if the module's `protocol` is too old for that variant.
     pub fn answers(answer: UnusualAnswer, protocol: u16) -> Option<Self> {
-        (protocol >= 16).then_some(Self::Answers(answer))
+        if protocol >= UNUSUAL_ANSWERS_PROTOCOL { Some(Self::Answers(answer)) } else { None }
     }
 
     /// Returns the verdict for a simulated restart: the process loses its sessions,
     /// and then the call proceeds.
     ///
-    /// The verdict is encoded as a failure, so that older modules close their sessions too.
+    /// The verdict is encoded as `CKR_DEVICE_REMOVED` with a special message. An older module that doesn't
+    /// know the message therefore closes its sessions too.
     pub fn restarted() -> Self {
         Self::Fails(Error::new(ReturnCode::DEVICE_REMOVED, RESTARTED))
     }

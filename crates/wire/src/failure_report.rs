@@ -25,9 +25,10 @@ pub struct FailureReport {
     pub user: Option<(Role, Option<UserName>)>,
     /// The node at which the call failed.
     pub node: Option<NodeId>,
-    /// Whether `node` has already counted a failed request for this call.
+    /// Whether the daemon's statistics already include a failed request of this call. If so, the daemon
+    /// doesn't count this report as another failure.
     pub is_counted: bool,
-    /// The line number, in the fault plan, of the fault that hit the call.
+    /// If an injected fault hit the call, the fault's line number in the fault plan.
     pub fault: Option<u64>,
     /// The name of the calling program.
     pub program: Option<String>,

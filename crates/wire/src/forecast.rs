@@ -1,9 +1,10 @@
-//! Forecasts, which predict in a recording how AWS CloudHSM would respond to a call.
+//! Forecasts, which predict how AWS CloudHSM would respond to a recorded call. A node makes a forecast by
+//! checking the call's request against CloudHSM's rules, without executing it.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Error, ReturnCode};
 
-/// The outcome of a forecast that doesn't confirm that CloudHSM would accept the call.
+/// The result of a forecast, unless the forecast is that CloudHSM would accept the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Objection {
     /// CloudHSM would reject the call with this code.
@@ -33,8 +34,8 @@ macro_rules! no_forecast_reasons {
                 match self { $(Self::$variant => $name,)* }
             }
 
-            /// Explains a reason's name from a recording. The explanation is worded to follow "calls", as in
-            /// "calls that failed here".
+            /// Returns the explanation for a reason, given the reason's name in a recording. The explanation
+            /// is worded to follow "calls", as in "calls that failed here".
             pub fn explain(name: &str) -> &'static str {
                 match name {
                     $($name => $explanation,)*

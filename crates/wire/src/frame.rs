@@ -1,5 +1,5 @@
-//! Encodes and reads frames. A frame is a 32-bit little-endian length,
-//! followed by a message in postcard's encoding.
+//! Encodes and reads frames. A frame consists of a header and a body. The header is the body's length as a
+//! 32-bit little-endian integer, and the body is a message in postcard's encoding.
 //!
 //! Messages can contain secrets, so a buffer is wiped whenever it is replaced by a larger one.
 
@@ -17,11 +17,15 @@ use buffer::Buffer;
 
 /// The length of a frame's header, which contains the length of the body.
 const HEADER_LEN: usize = 4;
+/// The length of the sequence number with which the body of a [`Numbered`](crate::Numbered) message starts.
+const NUMBER_LEN: usize = 4;
+/// The maximum factor by which the read buffer grows in one step.
+const MAX_GROWTH_FACTOR: usize = 4;
 /// The initial size of a buffer, which is enough for nearly every message.
 const INITIAL_BUFFER_SIZE: usize = 16 * 1024;
 
-/// The empty frame, with which either side of a loopback TCP connection signals that it will
-/// send nothing more.
+/// The empty frame, with which either side of a loopback TCP connection signals that it will send nothing
+/// more.
 pub const GOODBYE: [u8; HEADER_LEN] = [0; HEADER_LEN];
 
 /// Appends the frame of a message to `out`.
@@ -33,9 +37,10 @@ pub fn encode<T: Serialize>(message: &T, out: &mut Vec<u8>) -> io::Result<()> {
     encode_frame(message, None, out)
 }
 
-/// Appends the frame of a message that ends with a [`Blob`], but leaves out the blob's content.
+/// Appends the frame of a message that ends with a [`Blob`], but leaves out the blob's content (the
+/// *payload*).
 ///
-/// The blob in `message` must be empty. The caller sends the real content, `len` bytes, directly after `out`.
+/// The blob in `message` must be empty. The caller sends the payload, `len` bytes, directly after `out`.
 ///
 /// # Errors
 ///
@@ -45,11 +50,11 @@ pub fn encode_before_data<T: Serialize>(message: &T, len: usize, out: &mut Vec<u
     encode_frame(message, Some(len), out)
 }
 
-fn encode_frame<T: Serialize>(message: &T, data_len: Option<usize>, out: &mut Vec<u8>) -> io::Result<()> {
+fn encode_frame<T: Serialize>(message: &T, payload_len: Option<usize>, out: &mut Vec<u8>) -> io::Result<()> {
     let start = out.len();
     append(out, &[0; HEADER_LEN]);
 
-    let result = serialize(message, out).and_then(|()| finish_frame(out, start, data_len));
+    let result = serialize(message, out).and_then(|()| finish_frame(out, start, payload_len));
     if result.is_err() {
         // Remove only the failed frame, because `out` may contain earlier messages.
         wipe(&mut out[start..]);
@@ -58,20 +63,21 @@ fn encode_frame<T: Serialize>(message: &T, data_len: Option<usize>, out: &mut Ve
     result
 }
 
-/// Fills in the header of the frame at `out[start..]`. `data_len` is the length of a payload that the caller
-/// sends separately.
-fn finish_frame(out: &mut Vec<u8>, start: usize, data_len: Option<usize>) -> io::Result<()> {
+/// Fills in the header of the frame at `out[start..]`. If the caller sends a payload separately, this also
+/// writes the payload's length into the message.
+fn finish_frame(out: &mut Vec<u8>, start: usize, payload_len: Option<usize>) -> io::Result<()> {
     let body_start = start + HEADER_LEN;
 
-    // An empty blob is encoded as just its length, a single zero byte. Replace that with the real length.
-    if let Some(data_len) = data_len {
+    // An empty blob is encoded as just its length, a single zero byte. Replace that with the payload's
+    // length.
+    if let Some(payload_len) = payload_len {
         if out.pop() != Some(0) || out.len() < body_start {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "the message doesn't end with its data"));
         }
-        serialize(&data_len, out)?;
+        serialize(&payload_len, out)?;
     }
 
-    let body_len = (out.len() - body_start).saturating_add(data_len.unwrap_or(0));
+    let body_len = (out.len() - body_start).saturating_add(payload_len.unwrap_or(0));
     if body_len > limits::MAX_FRAME {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "message longer than a frame may be"));
     }
@@ -92,10 +98,11 @@ pub fn append(out: &mut Vec<u8>, bytes: &[u8]) {
     WipingWriter::new(out).extend(bytes);
 }
 
-/// Overwrites the sequence number in the frame of a [`Numbered`](crate::Numbered) message. A batched request
-/// is encoded before its number is known.
+/// Overwrites the sequence number in the frame of a [`Numbered`](crate::Numbered) message. This is for
+/// batched requests, which are encoded before their numbers are known. A frame that is too short stays
+/// unchanged.
 pub fn renumber(frame: &mut [u8], number: u32) {
-    if let Some(bytes) = frame.get_mut(HEADER_LEN..HEADER_LEN + 4) {
+    if let Some(bytes) = frame.get_mut(HEADER_LEN..HEADER_LEN + NUMBER_LEN) {
         bytes.copy_from_slice(&number.to_le_bytes());
     }
 }
@@ -130,8 +137,8 @@ pub fn decode<T: DeserializeOwned>(body: &[u8]) -> io::Result<T> {
 /// Decodes the message at the start of a body, and returns the bytes after it.
 pub(crate) fn decode_prefix<T: DeserializeOwned>(body: &[u8]) -> io::Result<(T, &[u8])> {
     postcard::take_from_bytes(body).map_err(|error| {
-        // Use `Debug`, because this error's `Display` prints only the name of the variant
-        // and omits the cause.
+        // Use `Debug`, because this error's `Display` prints only the name of the variant and omits the
+        // cause.
         io::Error::new(io::ErrorKind::InvalidData, format!("the message is malformed: {error:?}"))
     })
 }
@@ -226,7 +233,7 @@ impl Frames {
     }
 
     /// Returns the body of the next frame, or `None` if the stream ended between two frames. Call
-    /// [`Self::wipe`] after decoding it.
+    /// [`Self::wipe`] after decoding the body.
     ///
     /// # Errors
     ///
@@ -302,7 +309,8 @@ impl Frames {
         self.buffer.len()
     }
 
-    /// Frees a buffer that has grown beyond its initial size, unless the buffer still contains data.
+    /// Frees a buffer that has grown beyond its initial size, unless it has bytes that are unread or not yet
+    /// wiped.
     pub fn shrink(&mut self) {
         if self.end == 0 && self.buffer.len() > INITIAL_BUFFER_SIZE {
             // Dropping the old buffer wipes it.
@@ -345,7 +353,7 @@ impl Frames {
         }
 
         if self.end == self.buffer.len() {
-            let len = (self.buffer.len() * 4).min(needed.max(INITIAL_BUFFER_SIZE));
+            let len = (self.buffer.len() * MAX_GROWTH_FACTOR).min(needed.max(INITIAL_BUFFER_SIZE));
             reserve(len)?;
             let mut grown = Buffer::zeroed(len)?;
             grown[..self.end].copy_from_slice(&self.buffer[..self.end]);

@@ -5,9 +5,10 @@
 //! request's number ([`Numbered`]). A client may send several requests in one write. The node then sends
 //! their replies in one write too, unless a request is slow.
 //!
-//! A node keeps a client's session objects until the client's last connection is closed. After a timeout, a
-//! client therefore closes only the sending half of a Unix socket, or sends [`GOODBYE`] on a loopback TCP
-//! connection. The node then drops the requests that it hasn't started, but keeps the session objects.
+//! A node keeps a client's session objects until the client's last connection is closed. To cancel requests
+//! after a timeout, a client therefore doesn't close the connection. It shuts down only the sending half of a
+//! Unix socket, or sends [`GOODBYE`] on a loopback TCP connection. The node then drops the requests that it
+//! hasn't started, but keeps the session objects.
 //!
 //! Before a node closes a TCP connection, it sends TLS's `close_notify` or [`GOODBYE`]. Either one confirms
 //! that the node has replied to every request that it executed, so the client can safely retry the rest.

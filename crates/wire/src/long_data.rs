@@ -2,8 +2,10 @@
 //!
 //! A long payload is always the last field of its message. The sender writes the output of
 //! [`encode_before_data`] and then the payload, so the receiver gets the same bytes as from
-//! [`encode`](crate::encode). With shared memory, the payload can go through the data area instead, and the
-//! receiver puts it back into the message with [`fill_last_data`].
+//! [`encode`](crate::encode).
+//!
+//! With shared memory, the payload can instead go through a separate region, the *data area*. The receiver
+//! then puts it back into the message with [`fill_last_data`].
 //!
 //! [`encode_before_data`]: crate::encode_before_data
 
@@ -13,8 +15,8 @@ use strongroom_model::Blob;
 
 use crate::{Request, Response};
 
-/// The length in bytes from which a payload counts as long. A shorter payload is cheap to copy, and can be
-/// sent in a batch.
+/// The minimum length in bytes of a payload that counts as long. A shorter payload is cheap to copy, and can
+/// be sent in a batch.
 pub const MIN_LONG_DATA_LEN: usize = 8 * 1024;
 
 impl Request {
@@ -41,11 +43,12 @@ impl Response {
 }
 
 /// Stores a payload from the shared memory's data area in the empty blob at the end of its message.
+/// `last_data` is the result of [`Request::last_data`] or [`Response::last_data`].
 ///
 /// # Errors
 ///
-/// `InvalidData` if the message doesn't end with an empty blob.
-pub fn fill_last_data(last_data: Option<&mut Blob>, data: Blob) -> io::Result<()> {
+/// Returns `InvalidData` if the message doesn't end with an empty blob.
+pub fn fill_last_data(last_data: Option<&mut Blob>, payload: Blob) -> io::Result<()> {
     let Some(placeholder) = last_data.filter(|blob| blob.is_empty()) else {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
@@ -53,7 +56,7 @@ pub fn fill_last_data(last_data: Option<&mut Blob>, data: Blob) -> io::Result<()
         ));
     };
 
-    *placeholder = data;
+    *placeholder = payload;
     Ok(())
 }
 

@@ -15,22 +15,24 @@ use crate::request::Request;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct InstanceId(pub [u8; 16]);
 
+/// Prints only the first four bytes, in hexadecimal.
 impl fmt::Debug for InstanceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0[..4].iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }
 }
 
-/// Proof of a login, valid on every node of the cluster, also after a restart. Only nodes can create and read
-/// tickets. Until it expires, a ticket is as secret as a password.
+/// Proof of a login, which a client presents in place of the password. A ticket is valid on every node of the
+/// cluster, even after a restart. Until it expires, it's as secret as a password.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ticket {
     /// The expiry time, in seconds since the Unix epoch. The client renews the ticket well before then.
     pub expires: u64,
-    /// The ticket's content, which only the cluster's nodes can decrypt.
+    /// The ticket's content, which only the cluster's nodes can create and decrypt.
     pub sealed: Blob,
 }
 
+/// Omits the ticket's content, which is secret.
 impl fmt::Debug for Ticket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Ticket until {}", self.expires)
@@ -61,10 +63,11 @@ impl Hello {
     }
 }
 
-/// The number of nodes that must have a token key when it's created or used. AWS CloudHSM's client requires
-/// two unless its configuration says otherwise (AWS CloudHSM User Guide, "Key synchronization and durability
-/// settings in
-/// AWS CloudHSM": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-key-sync.html>).
+/// The number of nodes that must have a token (persistent) key when it's created or used.
+///
+/// AWS CloudHSM's client requires two unless its configuration says otherwise (AWS CloudHSM User Guide,
+/// "Key synchronization and durability settings in AWS CloudHSM":
+/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-key-sync.html>).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Availability {
     /// Two nodes with the `cloudhsm` profile, and one node otherwise. The node resolves this default, because
@@ -143,18 +146,18 @@ pub struct ClusterInfo {
     pub label: String,
     /// The token's serial number: 16 hexadecimal digits, generated when the cluster was created.
     ///
-    /// A restore in place appends 16 more digits, so that clients discard their cached state. Every version
-    /// of the module copies only the first 16 into `CK_TOKEN_INFO`, which has no space for more. See
-    /// [`strongroom_model::split_serial`].
+    /// Restoring a backup over the cluster appends 16 more digits, so that clients discard their cached
+    /// state. Every version of the module copies only the first 16 into `CK_TOKEN_INFO`, which has no space
+    /// for more. See [`strongroom_model::split_serial`].
     pub serial: String,
-    /// The cluster's profile.
+    /// The cluster's profile, which is the set of rules that it enforces.
     pub profile: Profile,
     /// The kind of HSM that the cluster emulates with the `cloudhsm` profile.
     pub cloudhsm_options: CloudHsmOptions,
-    /// Whether the token is initialized, which means that it has an officer.
+    /// Whether the token is initialized, which means that it has an officer (a user with the role `admin`).
     pub initialized: bool,
-    /// The user that a PIN without a `user:` prefix logs in, if any. With the `standard` profile, this is the
-    /// first crypto user.
+    /// The user who is logged in by a PIN without a `user:` prefix, if any. With the `standard` profile, this
+    /// is the first crypto user.
     pub default_user: Option<UserName>,
     /// Whether the default user's most recent logins failed.
     pub default_user_failing: bool,
@@ -217,10 +220,10 @@ impl<T> Numbered<T> {
 /// A request with its login and session.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Envelope {
-    /// The client's login, if the connection doesn't have it yet.
+    /// A change of the connection's login, if that login differs from the client's.
     pub attach: Option<Attach>,
-    /// The client's ID for the PKCS#11 session. The node deletes the session's objects when
-    /// the session is closed.
+    /// The client's ID for the PKCS#11 session. The node deletes the session's objects when the session is
+    /// closed.
     pub session: u64,
     /// Rarely needed additions, such as quorum approvals and the ACL of a new key.
     pub extras: Option<Box<Extras>>,

@@ -1,8 +1,8 @@
 //! Decodes the requests of clients that speak protocol 12, so that running applications survive an upgrade of
 //! the daemon.
 //!
-//! In protocol 12, [`Extras`] has no `earlier_login` field, and clients never use the data area of the shared
-//! memory. All other messages are the same as in protocol 13.
+//! In protocol 12, [`Extras`] has no `earlier_login` field, and clients never pass payloads through the
+//! shared memory's data area. All other messages are the same as in protocol 13.
 
 use std::io;
 
@@ -48,8 +48,9 @@ pub fn decode_request(protocol: u16, body: &[u8]) -> io::Result<Numbered<Envelop
         Box::new(Extras { approvals, acl, is_dry_run, library, ..Extras::default() })
     });
 
-    // A protocol 12 client doesn't report the state of its previous login. Assume that the previous ticket is
-    // still valid, which makes the logout wait for all machines.
+    // A protocol 12 client doesn't report the state of its previous login. Assume the safe case, in which
+    // that login is still valid. The next logout then waits until all machines of the cluster have applied
+    // it.
     if matches!(request, Request::Login(_) | Request::LoginWithKey { .. }) {
         extras.get_or_insert_default().earlier_login = EarlierLogin::MayHold;
     }

@@ -15,7 +15,8 @@ use crate::{
     Welcome, decode, encode,
 };
 
-/// The protocol that every version supports, as a client and as a node. `tests/released` records its bytes.
+/// The protocol that every version supports, as a client and as a node. `tests/released` records its
+/// encoding.
 pub const BASE_PROTOCOL: u16 = 13;
 /// The highest protocol that this version supports.
 ///
@@ -28,6 +29,9 @@ pub const BASE_PROTOCOL: u16 = 13;
 /// | 18 | [`Request::Ping`] and the variants after it, and [`CallQuery::VerdictAfterIdle`] |
 pub const PROTOCOL: u16 = 18;
 
+/// The maximum number of names that a client accepts in [`QuirkNames`].
+const MAX_QUIRK_NAMES: usize = 1024;
+
 /// Decodes only the protocol number at the start of a [`Hello`](crate::Hello). The remaining fields of a
 /// `Hello` from a very old client have a different layout.
 pub fn offered_protocol(hello: &[u8]) -> Option<u16> {
@@ -38,7 +42,7 @@ pub fn offered_protocol(hello: &[u8]) -> Option<u16> {
 ///
 /// # Errors
 ///
-/// `CKR_DEVICE_ERROR` if the client is too old.
+/// Returns `CKR_DEVICE_ERROR` if the client is too old.
 pub fn common_protocol(offered: u16) -> Result<u16, Error> {
     if offered >= PREVIOUS_PROTOCOL {
         return Ok(offered.min(PROTOCOL));
@@ -54,15 +58,16 @@ pub fn common_protocol(offered: u16) -> Result<u16, Error> {
 
 /// Encodes the node's response to a client that it has accepted.
 ///
-/// Above [`BASE_PROTOCOL`], the negotiated protocol and the names of the quirks follow the [`Welcome`]. Older
-/// clients don't expect these additions, so they don't get them.
+/// For a protocol above [`BASE_PROTOCOL`], the [`Welcome`] is followed by the negotiated protocol and the
+/// cluster's [`QuirkNames`]. Older clients would reject these additional bytes, so they get only the
+/// `Welcome`.
 ///
 /// # Errors
 ///
 /// Returns `InvalidInput` if the message doesn't fit into a frame, like [`encode`].
 pub fn encode_welcome(welcome: &Welcome, protocol: u16, out: &mut Vec<u8>) -> io::Result<()> {
     let mut welcome = welcome.clone();
-    let quirks = QuirkNames::take(&mut welcome.cluster);
+    let quirks = QuirkNames::extract_from(&mut welcome.cluster);
 
     let response = Ok::<_, Rejection>(welcome);
     if protocol > BASE_PROTOCOL { encode(&(response, protocol, quirks), out) } else { encode(&response, out) }
@@ -76,6 +81,7 @@ pub fn encode_welcome(welcome: &Welcome, protocol: u16, out: &mut Vec<u8>) -> io
 /// Returns `InvalidData` if the body is malformed, or if the node chose a protocol that wasn't offered.
 pub fn decode_welcome(offered: u16, body: &[u8]) -> io::Result<Result<(Welcome, u16), Rejection>> {
     let (response, rest): (Result<Welcome, Rejection>, _) = decode_prefix(body)?;
+    // A node that uses the base protocol sends nothing after the response, and neither does a rejection.
     if rest.is_empty() {
         return Ok(response.map(|welcome| (welcome, BASE_PROTOCOL)));
     }
@@ -86,17 +92,21 @@ pub fn decode_welcome(offered: u16, body: &[u8]) -> io::Result<Result<(Welcome, 
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
 
-    Ok(response.map(|welcome| (Welcome { cluster: quirks.complete(welcome.cluster), ..welcome }, protocol)))
+    Ok(response.map(|welcome| (Welcome { cluster: quirks.restore_in(welcome.cluster), ..welcome }, protocol)))
 }
 
-/// The names of a cluster's enabled quirks. A client ignores names that it doesn't know.
+/// The names of a cluster's enabled *quirks*, which are behaviors of AWS CloudHSM that can be turned on or
+/// off.
+///
+/// [`BASE_PROTOCOL`] encodes the quirks as a 32-bit set, which has no space for newer ones. Later protocols
+/// therefore also send the names. A client ignores names that it doesn't know.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct QuirkNames(#[serde(deserialize_with = "at_most::<1024, _, _>")] Vec<String>);
+pub struct QuirkNames(#[serde(deserialize_with = "at_most::<MAX_QUIRK_NAMES, _, _>")] Vec<String>);
 
 impl QuirkNames {
     /// Returns the names of a cluster's quirks, and removes from `cluster` the quirks that [`BASE_PROTOCOL`]
-    /// can't encode.
-    fn take(cluster: &mut ClusterInfo) -> Self {
+    /// can't encode. The list is empty unless the cluster has the `cloudhsm` profile.
+    fn extract_from(cluster: &mut ClusterInfo) -> Self {
         let quirks = cluster.cloudhsm_options.quirks;
         cluster.cloudhsm_options.quirks = quirks.in_32_bits();
 
@@ -106,8 +116,8 @@ impl QuirkNames {
         Self(quirks.words().into_iter().map(str::to_owned).collect())
     }
 
-    /// Restores the full set of quirks in `cluster`, which reverses [`Self::take`].
-    pub(crate) fn complete(&self, mut cluster: ClusterInfo) -> ClusterInfo {
+    /// Restores the full set of quirks in `cluster`, which reverses [`Self::extract_from`].
+    pub(crate) fn restore_in(&self, mut cluster: ClusterInfo) -> ClusterInfo {
         if cluster.profile == Profile::CloudHsm {
             cluster.cloudhsm_options.quirks = Quirks::from_words(self.0.iter().map(String::as_str));
         }
@@ -121,7 +131,7 @@ impl Response {
     pub fn adapt_to(&mut self, protocol: u16) {
         let Self::Cluster(cluster) = self else { return };
 
-        let quirks = QuirkNames::take(cluster);
+        let quirks = QuirkNames::extract_from(cluster);
         if protocol > BASE_PROTOCOL && !quirks.0.is_empty() {
             *self = Self::ClusterWithQuirks(Box::new(cluster.clone()), quirks);
         }
@@ -133,8 +143,10 @@ impl Extras {
     /// can decode them as they are.
     pub fn downgraded(&self, protocol: u16) -> Option<Self> {
         let library = match self.library {
-            // A node older than protocol 14 allows ECDH without a KDF only under the Java provider's rules.
+            // A node older than protocol 14 allows ECDH without a KDF only under the Java provider's rules,
+            // so select those.
             Library::Pkcs11WithPlainEcdh if protocol < 14 => Library::Jce,
+            // A node older than protocol 15 doesn't know this option, so drop it.
             Library::Pkcs11WithCertificates if protocol < 15 => Library::Pkcs11,
             _ => return None,
         };
@@ -143,13 +155,14 @@ impl Extras {
 }
 
 impl Request {
-    /// Returns the first protocol that supports this request. A new kind of request needs a
-    /// new protocol number.
+    /// Returns the first protocol that supports this request. A new kind of request needs a new protocol
+    /// number.
     #[rustfmt::skip]
     #[inline]
     pub const fn protocol(&self) -> u16 {
         use Request::*;
         match self {
+            // This arm must precede `Notify(_)`, which covers the older queries.
             Notify(CallNotification { question: CallQuery::VerdictAfterIdle(_), .. }) => 18,
             | Info | Mechanisms | Login(_) | Logout | Renew | InitToken { .. } | InitPin { .. }
             | SetPin { .. } | Random { .. } | Find { .. } | Object { .. } | GetAttributes { .. }

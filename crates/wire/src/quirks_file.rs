@@ -1,8 +1,9 @@
-//! The file that lists the quirks of a cluster with the `cloudhsm` profile. It's next to the nodes' sockets.
+//! The file that lists the quirks of a cluster with the `cloudhsm` profile. *Quirks* are behaviors of AWS
+//! CloudHSM that can be turned on or off. The file is next to the nodes' sockets.
 //!
-//! The module needs some quirks before it has reached a node, namely those that affect slot IDs, the module's
-//! interfaces and `C_Initialize`. The quirks can't go into `client.toml`, because released libraries reject
-//! unknown keys there.
+//! The PKCS#11 module needs some quirks before it has reached a node, namely those that affect slot IDs, the
+//! module's interfaces and `C_Initialize`. The quirks can't go into `client.toml`, because released libraries
+//! reject unknown keys there.
 
 use std::fs::File;
 use std::io::Read;
@@ -11,11 +12,11 @@ use std::path::{Path, PathBuf};
 use strongroom_model::Quirks;
 
 /// The maximum number of bytes to read from the file. The names of all quirks need only a fraction of this.
-const MAX_BYTES: u64 = 8192;
+const MAX_FILE_LEN: u64 = 8192;
 
-/// Returns the path of a cluster's quirks file. `sockets` is the directory of the nodes' sockets.
-pub fn path(sockets: &Path, cluster: &str) -> PathBuf {
-    sockets.join(format!("{cluster}.quirks"))
+/// Returns the path of a cluster's quirks file.
+pub fn path(socket_directory: &Path, cluster: &str) -> PathBuf {
+    socket_directory.join(format!("{cluster}.quirks"))
 }
 
 /// Formats the content of a quirks file, which has one name on each line.
@@ -23,14 +24,15 @@ pub fn content(quirks: Quirks) -> String {
     quirks.words().join("\n") + "\n"
 }
 
-/// Reads the quirks of the cluster that owns a socket named `CLUSTER-NODE.sock`. Returns `None` if there is
-/// no readable quirks file, which is normal for profiles other than `cloudhsm`.
+/// Reads the quirks of the cluster that a node's socket belongs to. The socket's name must have the form
+/// `CLUSTER-NODE.sock`. Returns `None` if there is no readable quirks file, which is normal for profiles
+/// other than `cloudhsm`.
 pub fn read_beside(socket: &Path) -> Option<Quirks> {
     let (cluster, _node) = socket.file_name()?.to_str()?.rsplit_once('-')?;
     let file = File::open(path(socket.parent()?, cluster)).ok()?;
 
     let mut text = String::new();
-    file.take(MAX_BYTES).read_to_string(&mut text).ok()?;
+    file.take(MAX_FILE_LEN).read_to_string(&mut text).ok()?;
     Some(Quirks::from_words(text.lines()))
 }
 

@@ -1,9 +1,13 @@
-//! The message types for quorum tokens, approvals, challenges and key ownership.
+//! The message types for quorum tokens, approvals, challenges and key ownership, and a request's [`Extras`].
+//!
+//! Some operations need the approval of several users. The requesting user generates a *quorum token*, and
+//! each approver signs it. Operations are grouped into *services*, and a service's *quorum value* is the
+//! number of approvals that its operations need.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Blob, Handle, KeyAcl, Library, Role, Service, UserName, at_most, limits};
 
-/// The default time for approving a quorum token, and again for using the approved token, in seconds.
+/// The default for both lifetimes in [`QuorumSettings`], in seconds.
 const DEFAULT_TOKEN_LIFETIME_SECS: u32 = 600;
 
 /// Optional additions to a request, which most requests don't need.
@@ -18,14 +22,15 @@ pub struct Extras {
     /// Whether the node should only check if AWS CloudHSM would accept the request, without executing it.
     #[serde(rename = "is_rehearsal")]
     pub is_dry_run: bool,
-    /// The client library whose rules apply with the `cloudhsm` profile. The node doesn't verify this claim,
-    /// just as a real HSM couldn't.
+    /// The library that sends the request. With the `cloudhsm` profile, each library has its own rules. The
+    /// node doesn't verify this claim, just as a real HSM couldn't.
     pub library: Library,
     /// The state of this process's previous login. Only login requests use this field.
     pub earlier_login: EarlierLogin,
 }
 
-/// The state of a process's previous login.
+/// The state of a process's previous login. If that login may still be valid, the next logout must revoke it
+/// on all machines of the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EarlierLogin {
     /// The process hasn't logged in before.
@@ -43,9 +48,9 @@ impl Extras {
         *self == Self::default()
     }
 
-    /// Returns whether an idempotent request with these extras is still safe to retry. Only `library` and
-    /// `earlier_login` may be set for that.
-    pub fn allow_retry(&self) -> bool {
+    /// Returns whether an idempotent request with these extras is still safe to retry. That is the case if no
+    /// fields other than `library` and `earlier_login` are set.
+    pub fn allows_retry(&self) -> bool {
         *self == Self { library: self.library, earlier_login: self.earlier_login, ..Self::default() }
     }
 }
@@ -53,16 +58,19 @@ impl Extras {
 /// A quorum token with its approvers' signatures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Approval {
-    /// The token's complete `approval_data`: 80 bytes for each node that existed when
-    /// the token was generated.
+    /// The token's complete `approval_data`: 80 bytes for each node that existed when the token was
+    /// generated.
     pub data: Blob,
     /// The approvers' signatures over `data`.
     #[serde(deserialize_with = "at_most::<{ limits::MAX_SIGNATURES_SENT }, _, _>")]
     pub signatures: Vec<Signature>,
 }
 
-/// An approver's signature: RSASSA-PKCS1-v1_5 with an RSA-2048 key over the SHA-256 digest of `approval_data`
-/// (`openssl pkeyutl -sign -pkeyopt digest:sha256` with the file's `token` as input).
+/// An approver's signature: RSASSA-PKCS1-v1_5 with an RSA-2048 key over the SHA-256 digest of
+/// `approval_data`.
+///
+/// A quorum token's file has that digest in its member `token`. With the digest as input,
+/// `openssl pkeyutl -sign -pkeyopt digest:sha256` creates the signature.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signature {
     /// The approver's name.
@@ -111,7 +119,7 @@ pub struct QuorumTokenInfo {
     pub role: Role,
     /// The service in which the token allows one operation.
     pub service: Service,
-    /// The key, if the service protects keys.
+    /// The key that the operation applies to, for the services `key-usage` and `key-management`.
     pub key: Option<Handle>,
     /// The number of approvals that the token needs.
     pub required: u8,
@@ -130,9 +138,9 @@ pub struct QuorumSettings {
     pub quorum: u8,
     /// The quorum value of the `cluster` service.
     pub cluster: u8,
-    /// The time for approving a token, in seconds.
+    /// How long a newly generated token stays valid for approval, in seconds.
     pub generated: u32,
-    /// The time for using an approved token, in seconds.
+    /// How long an approved token stays valid for use, in seconds.
     pub approved: u32,
 }
 
@@ -150,7 +158,7 @@ impl QuorumSettings {
         }
     }
 
-    /// Returns the lowest quorum value among the services that need approvals, or `None` if there is none.
+    /// Returns the lowest quorum value above 1, or `None` if no service needs approvals.
     pub fn smallest_quorum(&self) -> Option<u8> {
         [self.user, self.quorum, self.cluster].into_iter().filter(|value| *value > 1).min()
     }

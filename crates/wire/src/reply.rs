@@ -14,14 +14,14 @@ use crate::quorum::{Ownership, QuorumSettings, QuorumTokenInfo};
 /// A node's reply to a request: the request's result, and the state of the node and the cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Reply {
-    /// The revision of the cluster's state on this node. A client's cached objects are valid until the
-    /// revision changes.
+    /// The revision of the cluster's state on this node, which grows with each change. A client's cached
+    /// objects are valid until the revision changes.
     pub revision: u64,
-    /// The membership epoch. When it grows, the client fetches the new list of nodes with
+    /// The version of the cluster's list of nodes. When it grows, the client fetches the new list with
     /// [`Request::Info`](crate::Request::Info).
     pub epoch: u64,
-    /// Whether the node rejected the ticket in [`Envelope::attach`](crate::Envelope::attach). If so, the node
-    /// handled the request without a login.
+    /// Whether the node rejected the login's [`Ticket`] in [`Envelope::attach`](crate::Envelope::attach). If
+    /// so, the node handled the request without a login.
     pub detached: bool,
     /// Whether the node is connected to its cluster and has capacity for requests.
     pub readiness: Readiness,
@@ -33,12 +33,12 @@ pub struct Reply {
 /// detect a stale reply (docs/reference/attacks.md, A34).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Readiness {
-    /// The reply is up to date: either the node is connected, or the reply doesn't depend on
-    /// the cluster's state.
+    /// The reply is up to date: either the node is connected, or the reply doesn't depend on the cluster's
+    /// state.
     #[default]
     Ready,
-    /// Like `Ready`, and the daemon also has a fault plan or is recording calls. This variant is for TCP
-    /// clients, which can't read the [watch page](crate::WATCH_FILE).
+    /// Like `Ready`, but the daemon also needs a notification before each call, because it injects faults or
+    /// records calls. This variant is for TCP clients, which can't read the [watch page](crate::WATCH_FILE).
     Watched,
     /// The node handled the request while disconnected from its cluster, so the result may be out of date.
     Stale,
@@ -76,8 +76,8 @@ pub enum Response {
     Derived {
         /// The new keys, in the mechanism's order.
         keys: Vec<ObjectInfo>,
-        /// The output for the mechanism's parameters: a version, initialization vectors,
-        /// or the output of a PRF.
+        /// The bytes that the module writes back into the mechanism's parameters: a version, initialization
+        /// vectors, or the output of a PRF.
         written: Blob,
     },
     /// One page of search results.
@@ -111,8 +111,8 @@ pub enum Response {
     TrustAnchors(Vec<TrustAnchorInfo>),
     /// The setting that decides whether clients need a certificate.
     MtlsEnforcement(MtlsEnforcement),
-    /// The names that a fault plan needs to evaluate a call notification. Clients never see this variant,
-    /// because the daemon replaces it with [`Self::Verdict`].
+    /// The names that the daemon needs to match a call against its fault plan (its list of failures to
+    /// inject). Clients never see this variant, because the daemon replaces it with [`Self::Verdict`].
     CallNames {
         /// The user who is logged in.
         user: Option<UserName>,
@@ -121,10 +121,10 @@ pub enum Response {
     },
     /// The fault plan's verdict on a call notification.
     Verdict(Box<CallEvaluation>),
-    /// Like [`Self::Cluster`], for a cluster with quirks. Requires protocol 14.
+    /// Like [`Self::Cluster`], with the names of the cluster's quirks. Requires protocol 14.
     ClusterWithQuirks(Box<ClusterInfo>, QuirkNames),
-    /// The result of a dry run that found no reason for CloudHSM to reject the request, but can't rule one
-    /// out. Requires protocol 14.
+    /// The result of a dry run that can't predict whether AWS CloudHSM would accept the request. Requires
+    /// protocol 14.
     NoForecast(NoForecast),
     /// The last removal of the token by a fault plan. Requires protocol 18.
     LastRemoval(LastRemoval),
@@ -134,7 +134,8 @@ impl Response {
     /// Returns the objects that the request created, changed or looked up by handle.
     /// Search results aren't included.
     pub fn objects(&self) -> impl Iterator<Item = &ObjectInfo> {
-        let (objects, more): (&[_], &[_]) = match self {
+        // The two keys of a pair aren't in one slice, so the result is a chain of two slices.
+        let (first, second): (&[_], &[_]) = match self {
             Self::Object(object) | Self::Encapsulated { object, .. } => (from_ref(object), &[]),
             Self::Pair { public, private } => (from_ref(public), from_ref(private)),
             Self::Derived { keys, .. } => (keys, &[]),
@@ -159,18 +160,19 @@ impl Response {
             | Self::LastRemoval(_)
             | Self::Verdict(_) => (&[], &[]),
         };
-        objects.iter().chain(more)
+        first.iter().chain(second)
     }
 }
 
-/// The last time that a fault plan removed a cluster's token.
+/// The last time that a fault plan simulated the removal of a cluster's token from its slot.
 ///
-/// A module has missed a removal if `removed_at` is later than `now` in the previous response. Unlike counts,
-/// these times can be compared after a restart of the daemon, and between the daemons of several machines.
+/// A module has missed a removal if `removed_at` is later than the `now` of the previous response. This uses
+/// times instead of a counter, because times can be compared after a restart of the daemon, and between the
+/// daemons of several machines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastRemoval {
-    /// The start of the removal, in microseconds since the Unix epoch,
-    /// or 0 if this daemon has had no removal.
+    /// The start of the removal, in microseconds since the Unix epoch, or 0 if this daemon has had no
+    /// removal.
     pub removed_at: u64,
     /// The daemon's current time, in microseconds since the Unix epoch.
     pub now: u64,

@@ -1,4 +1,8 @@
 //! The requests that clients send to nodes. `request_properties.rs` has a table of their properties.
+//!
+//! An *officer* is a user with the role `admin`, who manages users. A *crypto user* owns and uses keys. A
+//! *ticket* is the proof of a login, which clients present in place of the password. `quorum.rs` explains
+//! quorum tokens and services.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{
@@ -38,9 +42,9 @@ pub enum Request {
     Mechanisms,
     /// Logs the connection in, and returns a [`Response::Ticket`].
     Login(Login),
-    /// Logs out, which revokes all tickets of this client instance.
+    /// Logs out, which revokes all tickets of the calling process.
     Logout,
-    /// Exchanges the connection's ticket for a new [`Response::Ticket`] that belongs to this client instance.
+    /// Exchanges the connection's ticket for a new [`Response::Ticket`] that belongs to the calling process.
     Renew,
     /// Deletes all objects and users, and creates the officer `admin` (`C_InitToken`).
     InitToken {
@@ -191,7 +195,8 @@ pub enum Request {
     },
     /// Encapsulates a new key (`C_EncapsulateKey`), and returns [`Response::Encapsulated`].
     ///
-    /// A length query needs no request, because the public key determines the length of the ciphertext.
+    /// The module handles a length query without this request, because the public key determines the length
+    /// of the ciphertext.
     Encapsulate {
         /// The key encapsulation mechanism.
         mechanism: Mechanism,
@@ -255,7 +260,7 @@ pub enum Request {
         /// The password of the user who is logged in.
         password: Blob,
     },
-    /// Creates a user. Requires an officer.
+    /// Creates a user with these credentials. Requires an officer.
     CreateUser(Login),
     /// Deletes a user. Requires an officer.
     DeleteUser {
@@ -264,13 +269,13 @@ pub enum Request {
         /// The user's name.
         user: UserName,
     },
-    /// Changes a user's password and unlocks the user. Users can change their own password, and an officer
-    /// can change any user's password.
+    /// Sets a user's password to the one in these credentials, and unlocks the user. Users can change their
+    /// own password, and an officer can change any user's password.
     ChangePassword(Login),
     /// Returns the cluster's users as [`Response::Users`].
     ListUsers,
-    /// Activates the cluster by setting the password of the unactivated admin, who becomes the first officer.
-    /// This request needs no login, and succeeds only once.
+    /// Activates the cluster by setting the password of its initial admin, who thereby becomes the first
+    /// officer. This request needs no login, and succeeds only once.
     Activate {
         /// The first officer's password.
         password: Blob,
@@ -295,7 +300,7 @@ pub enum Request {
     },
     /// Registers the public key with which the current user approves quorum tokens.
     RegisterQuorumKey(OwnKey),
-    /// Sets the current user's second factor, whose key also signs approvals, or removes both.
+    /// Sets or removes the key that is a user's second factor. The same key also signs the user's approvals.
     ///
     /// Users can remove their own key. An officer can remove any user's key, subject to the quorum of the
     /// `user` service.
@@ -311,7 +316,7 @@ pub enum Request {
     QuorumToken {
         /// The service in which the token allows one operation.
         service: Service,
-        /// The key, if the service protects keys.
+        /// The key that the operation applies to, for the services `key-usage` and `key-management`.
         key: Option<Handle>,
     },
     /// Returns the stored quorum tokens as [`Response::QuorumTokens`].
@@ -333,12 +338,12 @@ pub enum Request {
     },
     /// Sets the lifetimes of quorum tokens, in seconds. Requires an officer.
     SetQuorumTimeouts {
-        /// The time for approving a token.
+        /// How long a newly generated token stays valid for approval, or `None` to keep the current value.
         generated: Option<u32>,
-        /// The time for using an approved token.
+        /// How long an approved token stays valid for use, or `None` to keep the current value.
         approved: Option<u32>,
     },
-    /// Shares a key with another crypto user, or stops sharing it. Requires the key's owner.
+    /// Shares a key with another crypto user, or stops sharing it. Only the key's owner may do this.
     Share {
         /// The key to share or unshare.
         handle: Handle,
@@ -357,7 +362,8 @@ pub enum Request {
         /// The session object.
         handle: Handle,
     },
-    /// Copies a user and the policies to the nodes that missed their changes. Requires an officer.
+    /// Copies a user and the cluster's policies to the nodes that have missed changes to them. Requires an
+    /// officer.
     ReplicateUser {
         /// The user's role.
         role: Role,
@@ -387,8 +393,8 @@ pub enum Request {
         /// The new setting.
         level: MtlsEnforcement,
     },
-    /// Encrypts a token object for a clone of this cluster, and returns [`Response::Bytes`]. Requires the
-    /// object's owner or an officer.
+    /// Encrypts a token object for a *clone*, which is a cluster that descends from a common backup. Returns
+    /// [`Response::Bytes`]. Requires the object's owner or an officer.
     ExtractMasked {
         /// The object to extract.
         handle: Handle,
@@ -428,14 +434,14 @@ pub enum Request {
     DetachedQuorumToken {
         /// The service in which the token allows one operation.
         service: Service,
-        /// The key, if the service protects keys.
+        /// The key that the operation applies to, for the services `key-usage` and `key-management`.
         key: Option<Handle>,
     },
-    /// Does nothing. The client only needs the revision in the reply, to check its caches. Injected faults
-    /// don't apply to this request.
+    /// Does nothing. A client sends it to get the [`Reply::revision`](crate::Reply::revision), with which it
+    /// checks its caches. Injected faults don't apply to this request.
     Ping,
-    /// Returns, as [`Response::Found`], the objects of other users that [`Request::Find`] hides because the
-    /// current crypto user has an object with the same label or ID.
+    /// Returns the duplicates that [`Request::Find`] hides, as [`Response::Found`]. A duplicate is another
+    /// user's object that has the same label or ID as an object of the current crypto user.
     #[serde(rename = "FindNamesakes")]
     FindDuplicates {
         /// The attributes that an object must have.
@@ -447,7 +453,7 @@ pub enum Request {
     },
     /// Adds a call to the daemon's list of failed calls. Injected faults don't apply to this request.
     ReportFailure(Box<FailureReport>),
-    /// Returns the time at which a fault plan last removed the token, as [`Response::LastRemoval`].
+    /// Returns the time at which an injected fault last removed the token, as [`Response::LastRemoval`].
     ///
     /// After any later removal, the daemon rejects the requests of the client's sessions until the client has
     /// sent this request again. Injected faults don't apply to this request.

@@ -6,7 +6,8 @@ use strongroom_model::{Algorithm, AttributeType, Attributes, Mechanism, Mechanis
 
 use crate::{Extras, Operation, Request};
 
-/// The maximum number of payload bytes that a batched request may send or receive.
+/// The maximum number of payload bytes that a batched request may send or receive. A *batch* combines the
+/// requests of several threads into one write.
 const MAX_BATCHED_LEN: usize = 4 * 1024;
 
 /// The properties that determine how a request is routed, batched, timed and retried.
@@ -22,7 +23,7 @@ pub struct Properties<'a> {
     /// The request's mechanism, which also affects its duration.
     pub mechanism: Option<MechanismType>,
     /// The code to return if the node that held the request's session object or operation is gone.
-    pub node_gone: ReturnCode,
+    pub node_gone_code: ReturnCode,
 }
 
 /// The state that a request may leave on its node until the session is closed.
@@ -40,7 +41,7 @@ pub enum SessionState<'a> {
     Operation,
 }
 
-/// A class of requests that take a node about the same time for the same mechanism.
+/// A class of requests. For the same mechanism, the requests in a class take a node about the same time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
     /// Reading or changing a few records.
@@ -77,7 +78,8 @@ enum Batching<'a> {
     Never,
     /// Allowed if this number of payload bytes is at most [`MAX_BATCHED_LEN`].
     IfSmall(usize),
-    /// Allowed if the operation is quick, and this number of additional bytes is at most [`MAX_BATCHED_LEN`].
+    /// Allowed if the operation is quick, and the number is at most [`MAX_BATCHED_LEN`]. The number is the
+    /// length of the request's other data, such as a signature.
     IfQuick(&'a Operation, usize),
 }
 
@@ -94,8 +96,9 @@ impl Request {
         const OBJECT: ReturnCode = ReturnCode::OBJECT_HANDLE_INVALID;
         const KEY: ReturnCode = ReturnCode::KEY_HANDLE_INVALID;
 
-        // Each row has these six columns. `node_gone` is the error if the request's node no longer exists.
-        let (idempotent, session_state, batching, work, mechanism, node_gone) = match self {
+        // Each row has these six columns. `node_gone_code` is the error if the request's node no longer
+        // exists.
+        let (idempotent, session_state, batching, work, mechanism, node_gone_code) = match self {
             Self::Info                               => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::Ping                               => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::Mechanisms                         => (YES, Nothing, Never, Work::Records, None, DEVICE),
@@ -178,7 +181,7 @@ impl Request {
         };
 
         let mechanism = mechanism.map(|mechanism| mechanism.kind);
-        Properties { idempotent, session_state, batching, work, mechanism, node_gone }
+        Properties { idempotent, session_state, batching, work, mechanism, node_gone_code }
     }
 
     /// Returns whether a client may retry the request on another node after the response was lost.
@@ -194,8 +197,8 @@ impl Request {
 
     /// Returns whether the request creates a session object, which exists on only one node.
     ///
-    /// A copy counts as a session object unless its template sets `CKA_TOKEN`. That is inexact for the copy
-    /// of a token object, but does no harm.
+    /// A copy counts as a session object unless its template sets `CKA_TOKEN`. That is wrong for the copy of
+    /// a token object, which is a token object by default, but the error is harmless.
     pub fn makes_session_object(&self) -> bool {
         match self.properties().session_state {
             SessionState::Nothing | SessionState::Operation => false,
@@ -217,13 +220,13 @@ impl Request {
     pub fn may_be_batched(&self) -> bool {
         match self.properties().batching {
             Batching::Never => false,
-            Batching::IfSmall(bytes) => bytes <= MAX_BATCHED_LEN,
-            Batching::IfQuick(operation, bytes) => bytes <= MAX_BATCHED_LEN && operation.is_quick(),
+            Batching::IfSmall(len) => len <= MAX_BATCHED_LEN,
+            Batching::IfQuick(operation, extra_len) => extra_len <= MAX_BATCHED_LEN && operation.is_quick(),
         }
     }
 
-    /// Returns whether the request is only bookkeeping, so that its result doesn't affect the
-    /// application's call.
+    /// Returns whether the request is only bookkeeping, so that its result doesn't affect the application's
+    /// call.
     #[inline]
     pub fn is_beside_call(&self, extras: Option<&Extras>) -> bool {
         matches!(self, Self::Ping | Self::Record(_) | Self::ReportFailure(_) | Self::LastRemoval)
@@ -232,9 +235,10 @@ impl Request {
 }
 
 impl Work {
-    /// Returns the factor by which `call_timeout_ms` is multiplied for this kind of work. The time to find
-    /// primes and domain parameters is unpredictable, and some derivations are slow on purpose.
-    pub const fn time_limit_factor(self) -> u32 {
+    /// Returns the factor by which the client multiplies `call_timeout_ms` for this kind of work. Key
+    /// generation gets more time, because the time to find primes and domain parameters is unpredictable.
+    /// Derivation gets more time, because some derivations are slow on purpose.
+    pub const fn timeout_factor(self) -> u32 {
         match self {
             Self::GenerateKey | Self::GenerateKeyPair | Self::Derive => 10,
             Self::Records
@@ -280,6 +284,7 @@ impl Operation {
     }
 }
 
+/// Returns whether a template describes a session object, which is the default without `CKA_TOKEN`.
 fn is_session_template(template: &Attributes) -> bool {
     template.bool(AttributeType::TOKEN) != Some(true)
 }

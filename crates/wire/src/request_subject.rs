@@ -7,13 +7,15 @@ use crate::{Request, StreamKind};
 /// The description of a request in the daemon's lists of calls and in error messages.
 #[derive(Clone, Copy, Debug)]
 pub struct Subject<'a> {
-    /// The name of the PKCS#11 function that sends the request, or else of the `strongroom` command.
+    /// The name of the PKCS#11 function that sends the request. If no single function does, this is usually
+    /// the name of a `strongroom` command.
     pub function: &'static str,
     /// The key or object that the request uses.
     pub handle: Option<Handle>,
     /// The user as whom the request tries to authenticate.
     pub login: Option<&'a UserName>,
-    /// Whether the request only prepares or continues a call, or a library sends it on its own initiative.
+    /// Whether the request isn't a call in its own right. Such a request only prepares or continues a call,
+    /// or a library sends it on its own initiative.
     pub is_auxiliary: bool,
 }
 

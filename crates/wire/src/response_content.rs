@@ -70,7 +70,7 @@ accessors! {
     into_mtls_enforcement -> MtlsEnforcement: Self::MtlsEnforcement(level) => level;
     /// Returns the users of the cluster.
     into_users -> Vec<UserInfo>: Self::Users(users) => users;
-    /// Returns the owner of a key, and the users it's shared with.
+    /// Returns an object's owner and ACL.
     into_ownership -> Ownership: Self::Ownership(ownership) => ownership;
     /// Returns the quorum tokens that the node knows.
     into_quorum_tokens -> Vec<QuorumTokenInfo>: Self::QuorumTokens(tokens) => tokens;
@@ -79,11 +79,12 @@ accessors! {
 }
 
 impl Response {
-    /// Returns the description of the cluster, with the full set of quirks if the node sent their names.
+    /// Returns the information about the cluster. If the node sent [`QuirkNames`](crate::QuirkNames), they
+    /// are merged into the result.
     pub fn into_cluster(self) -> Result<ClusterInfo, UnexpectedResponse> {
         match self {
             Self::Cluster(cluster) => Ok(cluster),
-            Self::ClusterWithQuirks(cluster, quirks) => Ok(quirks.complete(*cluster)),
+            Self::ClusterWithQuirks(cluster, quirks) => Ok(quirks.restore_in(*cluster)),
             _ => Err(UnexpectedResponse),
         }
     }

@@ -1,5 +1,8 @@
 //! The handshake with a token's daemon in SoftHSM mode, which precedes each connection to the token's nodes.
 //!
+//! In SoftHSM mode, the PKCS#11 module replaces SoftHSM's library, and each token is served by a daemon of
+//! its own. The handshake lets each side check that the other may access the token.
+//!
 //! The daemon sends a [`Greeting`], the client sends a [`Request`], and the daemon finishes with a
 //! [`Response`]. A daemon that is shutting down closes the connection instead.
 //!
@@ -33,7 +36,7 @@ pub const RUN_DIRECTORY_PREFIX: &str = "softhsm-";
 pub const EXPLORE_VARIABLE: &str = "STRONGROOM_EXPLORE";
 
 /// The maximum length of a handshake message, in bytes.
-const MAX_MESSAGE: usize = 32 * 1024;
+const MAX_MESSAGE_LEN: usize = 32 * 1024;
 
 /// The daemon's first message.
 #[derive(Debug, Serialize, Deserialize)]
@@ -57,17 +60,18 @@ pub struct Request {
 /// An invocation of `strongroom run`, or a single run within `strongroom explore`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Run {
-    /// The directory with the run's settings. Bookmark files store it as the JSON member `folder`.
+    /// The directory with the run's settings. The JSON name is `folder`, because stored files use that name.
     #[serde(rename = "folder")]
     pub directory: PathBuf,
-    /// The directory in which `strongroom explore` assigns numbers to clusters.
+    /// Under `strongroom explore`, the directory in which the clusters of this run get their numbers.
     pub exploration: Option<PathBuf>,
 }
 
 /// The daemon's permission for the client to connect to the nodes.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Authorization {
-    /// A `client.toml` whose first cluster has the options for this token, such as a twin.
+    /// The path of a `client.toml` whose first cluster has the client options for this token, such as a
+    /// device to imitate.
     pub client_config: Option<PathBuf>,
     /// A warning that the client must print for the user.
     pub warning: Option<String>,
@@ -99,7 +103,9 @@ pub fn send(stream: &mut Stream, message: &impl Serialize) -> io::Result<()> {
 /// Receives a handshake message within `timeout`. Returns `None` if the peer has closed the connection.
 pub fn receive<T: DeserializeOwned>(stream: &mut Stream, timeout: Duration) -> io::Result<Option<T>> {
     let mut reader = DeadlineReader { stream, deadline: Instant::now() + timeout };
-    match Frames::new().next(&mut reader, MAX_MESSAGE) {
+    match Frames::new().next(&mut reader, MAX_MESSAGE_LEN) {
+        // A peer that closes the connection without reading everything causes a reset instead of a normal
+        // end.
         Err(error) if error.kind() == ErrorKind::ConnectionReset => Ok(None),
         body => body?.map(decode).transpose(),
     }

@@ -1,5 +1,5 @@
 //! The layout of the watch page: a memory-mapped file through which a daemon signals to all local clients
-//! that it has a fault plan or is recording calls.
+//! that it is recording calls, or has a *fault plan* (a list of failures to inject).
 //!
 //! Clients check the page before every PKCS#11 call, which is why it's shared memory and not a message. The
 //! page is an array of 32-bit words.
@@ -14,24 +14,24 @@ pub const WATCH_FILE: &str = "watch";
 /// The index of the word with the flags, such as [`HAS_PLAN`]. The bits from [`NEXT_PLAN`] upward count the
 /// fault plans that have been installed.
 pub const FLAGS_WORD: usize = 0;
-/// The index of the word that counts the removals of tokens. When it changes, modules send
+/// The index of the word that counts the simulated removals of tokens. When it changes, modules send
 /// [`Request::LastRemoval`](crate::Request::LastRemoval). The count survives a restart of the daemon.
 pub const REMOVALS_WORD: usize = 1;
 /// The indexes of the words that form a bitmap of the functions affected by fault plans. The bitmap is valid
 /// only if [`LISTS_FUNCTIONS`] is set. [`function_bit`] returns a function's position.
 pub const FUNCTION_WORDS: Range<usize> = 2..66;
 
-/// The flag for a daemon in which some cluster has a fault plan. Clients must then send
+/// The flag that is set while any of the daemon's clusters has a fault plan. Clients must then send
 /// [`Request::Notify`](crate::Request::Notify) before each call.
 pub const HAS_PLAN: u32 = 1;
-/// The flag for a daemon that is recording calls. Clients must then send
+/// The flag that is set while the daemon is recording calls. Clients must then send
 /// [`Request::Record`](crate::Request::Record) after each call.
 pub const IS_RECORDED: u32 = 2;
 /// A flag that is always set. Modules older than protocol 18 report the calls that they reject only if they
 /// see this flag ([`CallRecord::refusal`](crate::CallRecord::refusal)).
 pub const ACCEPTS_REFUSALS: u32 = 4;
-/// The flag for fault plans that affect only the functions in [`FUNCTION_WORDS`]. Clients can then skip the
-/// notification for all other functions.
+/// The flag that is set if the fault plans affect only the functions in [`FUNCTION_WORDS`]. Clients can then
+/// skip the notification for all other functions.
 pub const LISTS_FUNCTIONS: u32 = 8;
 
 /// The increment that the daemon adds to the flags word for each new fault plan, so that clients notice it.

@@ -1,5 +1,5 @@
-//! Presents the operations of the OpenSSL and Java libraries as PKCS#11 calls, so that fault plans and
-//! recordings apply to them.
+//! Presents the operations of the OpenSSL and Java libraries as PKCS#11 calls. The daemon can then inject
+//! failures into them (from a *fault plan*) and record them, as it does for the PKCS#11 module's calls.
 
 use strongroom_model::{Function, Handle, MechanismType, NodeId, Result, ReturnCode};
 use strongroom_wire::{
@@ -13,7 +13,7 @@ use crate::client::Client;
 use crate::nodes::selection::Route;
 use crate::output::process_log::{self, Level};
 use crate::output::trace_file;
-use crate::send::{NodeResponse, SendOptions};
+use crate::send::{NO_SESSION, NodeResponse, SendOptions};
 
 /// The PKCS#11 call that a library's operation is equivalent to.
 #[derive(Clone, Copy, Debug)]
@@ -45,13 +45,14 @@ impl<'a> Call<'a> {
     }
 
     /// Saves this call as the thread's last failure, with the details of its failed request if it had one.
+    /// `fault` is the line of the fault plan that hit the call.
     fn save_failure(self, code: ReturnCode, fault: Option<u64>) {
         let function = static_function_name(self.function);
-        let request = Failure::take().unwrap_or(Failure::new(function, code));
+        let request_failure = Failure::take().unwrap_or(Failure::new(function, code));
 
-        let mechanism = self.mechanism.or(request.mechanism);
-        let key = self.key.or(request.key);
-        Failure { function, mechanism, key, fault, ..request }.save();
+        let mechanism = self.mechanism.or(request_failure.mechanism);
+        let key = self.key.or(request_failure.key);
+        Failure { function, mechanism, key, fault, ..request_failure }.save();
     }
 }
 
@@ -75,13 +76,13 @@ impl Client {
 
     /// Runs `work` as a call that a fault plan can make fail, and records the call if recording is on.
     ///
-    /// `work` receives the session to use for its requests. Along with its result,
-    /// it returns the node that responded.
+    /// `work` receives the session ID to use for its requests. It returns the node that responded, together
+    /// with its result.
     ///
     /// # Errors
     ///
     /// Returns the error that the fault plan injects, or the error of `work`.
-    pub fn watched<T>(
+    pub fn run_watched<T>(
         &self,
         call: Call<'_>,
         work: impl FnOnce(u64) -> Result<(Option<NodeId>, T)>,
@@ -89,8 +90,10 @@ impl Client {
         self.run_call(call, work, |_| None)
     }
 
-    /// Implements [`Self::watched`]. For a recording, `forecast` gets CloudHSM's predicted result from the
-    /// node that executed the call.
+    /// Implements [`Self::run_watched`] and [`Self::send_call`].
+    ///
+    /// For the record of a successful call, `forecast` queries the responding node about whether AWS CloudHSM
+    /// would have accepted the call too. `forecast` returns `None` if it has no objection.
     fn run_call<T>(
         &self,
         call: Call<'_>,
@@ -98,17 +101,17 @@ impl Client {
         forecast: impl FnOnce(NodeId) -> Option<Objection>,
     ) -> Result<T> {
         self.look_for_daemon();
-        let has_plan = self.has_plan()
+        let is_under_plan = self.has_plan()
             && !Function::named(call.function).is_some_and(|function| self.skip_notification(function));
         let is_recorded = self.wants_records() || trace_file::is_on();
 
         // The daemon applies a fault to the next request of the call's session. Each thread uses its own
         // session, so that another thread's request can't trigger the fault.
-        let session = if has_plan { strongroom_os::thread::id().into() } else { 0 };
+        let session = if is_under_plan { strongroom_os::thread::id().into() } else { NO_SESSION };
 
         let mut start = None;
         let mut notified = NotificationResult::default();
-        if has_plan || is_recorded {
+        if is_under_plan || is_recorded {
             start = Some(CallStart::now());
             notified = self.notify_start(call, session);
         }
@@ -139,6 +142,7 @@ impl Client {
         result.map(|(_, value)| value)
     }
 
+    /// Notifies the daemon that the call is about to start, and returns the daemon's instructions.
     fn notify_start(&self, Call { function, mechanism, key }: Call<'_>, session: u64) -> NotificationResult {
         let notification =
             CallNotification { function: function.to_owned(), mechanism, key, question: CallQuery::Verdict };

@@ -20,8 +20,8 @@ impl CallStart {
         Self { since_epoch, instant: Instant::now() }
     }
 
-    /// Creates the record of a call that has just finished on this thread. The caller adds the arguments and
-    /// the other details of the call.
+    /// Creates the record of a call that has just finished on this thread, and measures the call's duration.
+    /// The caller adds the arguments and the other details.
     pub fn record(self, function: &str, result: ReturnCode) -> CallRecord {
         CallRecord {
             time: micros(self.since_epoch),
@@ -40,6 +40,7 @@ impl CallStart {
     }
 }
 
+/// Converts a duration to microseconds, saturating at `u64::MAX`.
 fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }

@@ -20,7 +20,7 @@ use crate::sync::lock;
 
 /// The maximum number of reports that wait for a reachable node. Later reports are dropped, because the first
 /// failures of an outage are the most informative.
-const MAX_QUEUED: usize = 100;
+const MAX_QUEUED_REPORTS: usize = 100;
 /// The maximum length of the error message in a report, in characters.
 const MAX_MESSAGE_CHARS: usize = 1024;
 
@@ -39,13 +39,14 @@ pub struct Failure {
     pub code: ReturnCode,
     /// The call's mechanism.
     pub mechanism: Option<MechanismType>,
-    /// The call's key, by the handle that the cluster uses for it.
+    /// The call's key. This is the cluster's handle, which may differ from the one that the application sees.
     pub key: Option<Handle>,
-    /// The line number, in the fault plan, of the fault that hit the call.
+    /// If an injected fault hit the call, the fault's line number in the fault plan.
     pub fault: Option<u64>,
     /// The node at which the call failed.
     pub node: Option<NodeId>,
-    /// Whether `node` has already counted a failed request for this call.
+    /// Whether the daemon's statistics already include a failed request of this call. If so, the daemon
+    /// doesn't count the report as another failure.
     pub is_counted: bool,
     /// Whether the request contained a password. If so, the report names the user of that password instead of
     /// the user who is logged in.
@@ -57,7 +58,7 @@ pub struct Failure {
 pub(crate) struct Reports {
     /// Whether each failed request is reported as a failed call of its own.
     reports_each_request: bool,
-    /// The user whose password was in the last failed request.
+    /// The user whose password was in the last failed request that had one. See [`Failure::is_login`].
     failed_login_user: Mutex<Option<(Role, Option<UserName>)>>,
     /// The reports that couldn't be delivered yet, each with the time of its failure.
     queued: Mutex<VecDeque<(Instant, FailureReport)>>,
@@ -72,8 +73,8 @@ pub fn begin_call() {
 }
 
 impl Failure {
-    /// Creates a failure without details, such as for a call that the library rejected
-    /// without sending a request.
+    /// Creates a failure without details, such as for a call that the library rejected without sending a
+    /// request.
     pub const fn new(function: &'static str, code: ReturnCode) -> Self {
         Self {
             function,
@@ -107,11 +108,14 @@ impl Client {
         self
     }
 
-    /// Reports a failed call to the daemon, unless correct applications expect its error. If no node is
-    /// reachable right now, the report is queued and sent after the next successful request.
+    /// Reports a failed call to the daemon. An error that correct applications get routinely is reported only
+    /// if it was injected.
+    ///
+    /// If no node is reachable right now, the report is queued and sent after the next successful request.
     #[cold]
     pub fn report_failure(&self, failure: Failure, error: &Error) {
-        if failure.fault.is_none() && error.code.is_expected(!error.message.is_empty()) {
+        let has_reason = !error.message.is_empty();
+        if failure.fault.is_none() && error.code.is_expected(has_reason) {
             return;
         }
 
@@ -134,18 +138,19 @@ impl Client {
             age_ms: 0,
         };
 
+        // Send the older reports first, so that the daemon receives the failures in order.
         self.send_queued_reports();
-        if !self.send_report(report.clone()) {
+        if !self.try_send_report(report.clone()) {
             let mut queued = lock(&self.reports.queued);
-            if queued.len() < MAX_QUEUED {
+            if queued.len() < MAX_QUEUED_REPORTS {
                 queued.push_back((Instant::now(), report));
             }
             self.reports.has_queued.store(true, Ordering::Relaxed);
         }
     }
 
-    /// Saves a failed request as the thread's last failure. `node` is the node that rejected the request or
-    /// lost its response.
+    /// Saves a failed request as the thread's last failure, and reports it at once if the client reports each
+    /// request. `node` is the node that rejected the request or lost its response.
     #[cold]
     pub(crate) fn record_failed_request(&self, request: &Request, node: Option<NodeId>, error: &Error) {
         // Callers ignore the errors of these cleanup and renewal requests, so they never cause a failed call.
@@ -167,8 +172,8 @@ impl Client {
             *lock(&self.reports.failed_login_user) = Some((login.role, login.user.clone()));
         }
 
-        // The daemon doesn't count the lookup of a missing key as a failure, because only the library knows
-        // which function needed the key.
+        // The daemon doesn't count a failed lookup of a key, because only the library knows which function
+        // needed the key. Leave that failure marked as uncounted, so that the daemon counts the report.
         let is_missing_key =
             matches!(request, Request::Object { .. }) && error.code == ReturnCode::OBJECT_HANDLE_INVALID;
         let failure = Failure {
@@ -194,6 +199,7 @@ impl Client {
         }
     }
 
+    /// Sends queued reports until the queue is empty, or until one of them can't be delivered.
     #[cold]
     fn drain_queue(&self) {
         self.reports.has_queued.store(false, Ordering::Relaxed);
@@ -201,7 +207,7 @@ impl Client {
         loop {
             let Some((failed_at, report)) = lock(&self.reports.queued).pop_front() else { return };
             let age_ms = u64::try_from(failed_at.elapsed().as_millis()).unwrap_or(u64::MAX);
-            if !self.send_report(FailureReport { age_ms, ..report.clone() }) {
+            if !self.try_send_report(FailureReport { age_ms, ..report.clone() }) {
                 lock(&self.reports.queued).push_front((failed_at, report));
                 self.reports.has_queued.store(true, Ordering::Relaxed);
                 return;
@@ -212,44 +218,52 @@ impl Client {
     /// Sends a report. Returns false if the report should be retried later.
     ///
     /// The failed call has already cost the application time, so this avoids nodes that might not respond.
-    fn send_report(&self, report: FailureReport) -> bool {
-        // Before the first connection, report only to a local daemon that is known to exist. A request could
-        // otherwise start a token's daemon in SoftHSM mode, or wait for a remote cluster that doesn't exist.
-        let is_local = self.watch.has_page() && self.config.token.is_none();
-        if !self.has_connected.load(Ordering::Acquire) && !is_local {
+    fn try_send_report(&self, report: FailureReport) -> bool {
+        // Before the first connection, report only to a local daemon whose watch page shows that it exists.
+        // The report could otherwise wait for a remote cluster that doesn't exist. In SoftHSM mode (with a
+        // `token`), it could start the token's daemon.
+        let has_known_daemon = self.watch.has_page() && self.config.token.is_none();
+        if !self.has_connected.load(Ordering::Acquire) && !has_known_daemon {
             return false;
         }
 
         // Prefer the node of the failed call. Only the node that owns a session key can name the key or
         // explain its loss.
         let preferred_node = report.node.or_else(|| Route::Of(report.key?).pinned_node());
-        // After an injected timeout, the node looks unresponsive but actually responds.
+        // After an injected timeout, the node looks unresponsive but actually responds, so try it anyway.
         let is_injected = report.fault.is_some();
         let request = Request::ReportFailure(Box::new(report));
 
         if let Some(node) = preferred_node
-            && (is_injected || self.is_responsive(Some(node)))
+            && (is_injected || self.is_node_responsive(node))
             && self.deliver_report(&request, Route::Node(node))
         {
             return true;
         }
-        self.is_responsive(None) && self.deliver_report(&request, Route::Any)
+        self.is_any_node_responsive() && self.deliver_report(&request, Route::Any)
     }
 
     /// Sends a report on one route. Returns whether the report needs no further attempt.
     fn deliver_report(&self, request: &Request, route: Route) -> bool {
         match self.send(request, SendOptions::probe(route)) {
             Ok(_) => true,
-            // An older daemon doesn't support reports, and lists the failed requests instead.
+            // An older daemon doesn't support reports, so a retry is pointless. Such a daemon lists the
+            // failed requests instead.
             Err(error) => error.code == ReturnCode::FUNCTION_NOT_SUPPORTED,
         }
     }
 
-    /// Returns whether the given node, or any node for `None`, hasn't timed out recently.
-    fn is_responsive(&self, node: Option<NodeId>) -> bool {
+    /// Returns whether a node is known and hasn't timed out recently.
+    fn is_node_responsive(&self, node: NodeId) -> bool {
         let state = self.state.read();
-        let mut pools = state.node_pools.iter().filter(|pool| node.is_none() || pool.node() == node);
+        let mut pools = state.node_pools.iter().filter(|pool| pool.node() == Some(node));
         pools.any(|pool| !pool.is_unresponsive(|| self.now_ms()))
+    }
+
+    /// Returns whether at least one node hasn't timed out recently.
+    fn is_any_node_responsive(&self) -> bool {
+        let state = self.state.read();
+        state.node_pools.iter().any(|pool| !pool.is_unresponsive(|| self.now_ms()))
     }
 }
 

@@ -1,5 +1,5 @@
-//! Makes an application's calls visible to the daemon, for fault plans,
-//! recordings and the list of failed calls.
+//! Makes an application's calls visible to the daemon. The daemon needs them to inject the failures of a
+//! *fault plan*, to record calls, and to list the calls that have failed.
 
 pub(crate) mod call;
 pub(crate) mod call_start;

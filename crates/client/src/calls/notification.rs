@@ -1,5 +1,8 @@
-//! Notifies the daemon before each PKCS#11 call, for its fault plan or its recording, and sends the call's
-//! record afterward.
+//! Notifies the daemon before each PKCS#11 call, and sends the call's record afterward.
+//!
+//! The daemon needs notifications while it records calls, and while it has a *fault plan*, which is a list of
+//! failures to inject. It responds with a *verdict*, which decides whether the call proceeds or fails. A
+//! record may include a *forecast*, which predicts AWS CloudHSM's result for the same call.
 
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -16,25 +19,25 @@ use crate::nodes::selection::Route;
 use crate::output::trace_file;
 use crate::send::{NodeResponse, ReconnectPolicy, SendOptions};
 
-/// The part of the module that a call applies to.
+/// What a call applies to: the whole PKCS#11 module, or one cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// The module as a whole, as for `C_Initialize`. Such a call doesn't wait for an unreachable cluster.
     Module,
-    /// One slot or one of its sessions.
+    /// One cluster, through its slot or one of its sessions.
     Cluster,
 }
 
 /// The daemon's instructions for a call, in response to the call's notification.
 #[derive(Debug, Default)]
 pub struct NotificationResult {
-    /// The daemon's part of the call's record. It's empty if no node responded.
+    /// The fields of the call's record that only the daemon knows. They are empty if no node responded.
     pub context: CallContext,
     /// The error that the call must return instead of running.
     pub failure: Option<Error>,
     /// Whether a simulated restart has closed the process's sessions before the call.
     pub has_restarted: bool,
-    /// The unusual result that the module must return from the call.
+    /// A legal but unusual result that the fault plan makes the module return from the call.
     pub answer: Option<UnusualAnswer>,
 }
 
@@ -60,7 +63,8 @@ impl Client {
             self.sync_with_plan(scope);
         }
 
-        // Only a fault plan may make a call wait for the cluster. A recording must not.
+        // A call waits for an unreachable cluster only for a fault plan's verdict. Waiting for a recording
+        // would change the behavior of the recorded program.
         let reconnect = if is_under_plan && scope == Scope::Cluster {
             ReconnectPolicy::Reconnect
         } else {
@@ -73,44 +77,51 @@ impl Client {
         let has_restarted = verdict.as_ref().is_ok_and(CallVerdict::is_restart);
 
         let failure = match verdict {
+            // A simulated restart is encoded as a failure, but the call proceeds after it.
             Ok(CallVerdict::Fails(error)) if !has_restarted => Some(error),
-            // The call proceeds. The round robin isn't advanced, so the call's request goes to the same node,
-            // for which the plan may have a fault ready.
+            // The call proceeds. Return without advancing the round robin, so that the call's request goes to
+            // the same node as the notification. The plan may have a fault ready at that node.
             Ok(verdict) => {
                 let answer = if let CallVerdict::Answers(answer) = verdict { Some(answer) } else { None };
                 return NotificationResult { context, failure: None, has_restarted, answer };
             }
-            // A busy node's rejection contains no context, so the recording needs a separate query for it.
+            // A busy node has rejected the notification, which fails the call. The rejection contains no
+            // context for the call's record, so fetch the context with a separate query.
             Err(error) if error.code == ReturnCode::FUNCTION_FAILED => {
                 if let Ok((_, evaluation)) = self.query(call, CallQuery::Context, options) {
                     context = evaluation.context;
                 }
                 Some(error)
             }
+            // The fault plan may have caused this timeout, so the call fails as if its request had timed out.
             Err(_) if (is_under_plan || context.fault.is_some()) && self.has_timed_out(started) => {
                 Some(Error::new(ReturnCode::DEVICE_ERROR, "the node didn't answer in time"))
             }
-            // The node is unreachable. Let the call proceed, so that its own request finds that out.
+            // The notification failed for another reason, such as an unreachable node. Let the call proceed,
+            // so that the application gets the result of the call's own request.
             Err(_) => None,
         };
 
-        // Always clear a failure of the notification itself, because it explains nothing
-        // about a call that proceeds.
+        // A failed notification has saved itself as the thread's last failure. Take it in every case, so that
+        // it isn't later reported as the failure of a call that proceeds.
         let notification_failure = Failure::take();
         if let Some(error) = &failure {
             let node = node.or(notification_failure.and_then(|failure| failure.node));
             save_injected_failure(call, error.code, node, context.fault);
         }
 
-        // The notification has used up this node's place in the round robin.
+        // A notification leaves it to the call's request to advance the round robin. Here, the call or its
+        // notification has failed, so advance it now to make the next request go to the next node.
         if is_under_plan && options.route.pinned_node().is_none() {
             self.round_robin.advance();
         }
         NotificationResult { context, failure, has_restarted, answer: None }
     }
 
-    /// Lets a session's call start without a notification, if no fault plan affects its function and nothing
-    /// records it. Returns false if the caller must decide about the notification in the normal way.
+    /// Returns true if a session's call can start without a notification, because no fault plan affects its
+    /// function and nothing records it.
+    ///
+    /// In that case, this also restarts the round robin for a new fault plan, as the notification would have.
     pub fn skip_notification(&self, function: Function) -> bool {
         if !self.watch.ignores(function) || trace_file::is_on() {
             return false;
@@ -120,13 +131,14 @@ impl Client {
         true
     }
 
-    /// Restarts the round robin at the first node, in strict mode, if the daemon has a new fault plan. This
-    /// makes a program's calls reach the same nodes in every run.
+    /// Checks whether the daemon has a new fault plan. If so, restarts the round robin at the first node, and
+    /// makes it switch nodes after every request. A program's calls then reach the same nodes in every run.
     fn sync_with_plan(&self, scope: Scope) {
+        // The upper bits of the flags word count the plans that the daemon has loaded.
         let plan = self.watch.flags() / NEXT_PLAN;
 
-        // Module-wide calls don't mark the plan as known. The round robin therefore starts with the first
-        // call on a slot or session, regardless of what the application called before.
+        // A module-wide call doesn't mark the plan as known, so the first call on a slot or session restarts
+        // the round robin again. The starting node thus doesn't depend on the application's earlier calls.
         let known_plan = match scope {
             Scope::Module => self.watch.known_plan.load(Ordering::Relaxed),
             Scope::Cluster => self.watch.known_plan.swap(plan, Ordering::Relaxed),
@@ -134,7 +146,7 @@ impl Client {
 
         if known_plan != plan {
             self.round_robin.rewind();
-            self.round_robin.set_strict(true);
+            self.round_robin.set_switches_every_request(true);
         }
     }
 
@@ -175,6 +187,7 @@ impl Client {
             return Err(UnexpectedResponse.into());
         };
 
+        // A remote client can't read the watch page, so this is how it learns to stop sending notifications.
         if !evaluation.is_watched {
             self.watch.set_remote_status(false);
         }
@@ -186,12 +199,14 @@ impl Client {
     }
 
     /// Returns whether a request only serves a fault plan, a recording or a cache check. Such a request must
-    /// not affect the node or the login that the application's later calls get.
+    /// not advance the round robin or end the login, because that would affect the application's later calls.
     pub(crate) fn only_observes(&self, request: &Request, extras: Option<&Extras>) -> bool {
         matches!(request, Request::Notify(_) | Request::Ping) || self.only_records(request, extras)
     }
 
     /// Returns whether a request only serves a recording, a failure report or a check for token removals.
+    /// These are a subset of [`Self::only_observes`], and must not invalidate the application's caches
+    /// either.
     pub(crate) fn only_records(&self, request: &Request, extras: Option<&Extras>) -> bool {
         match request {
             Request::Notify(call) => call.question == CallQuery::Context || !self.has_plan(),
@@ -215,8 +230,8 @@ impl Client {
         let _ = self.send(&request, SendOptions::probe(Route::Any));
     }
 
-    /// Returns whether recordings include a forecast of CloudHSM's result. They do for every profile except
-    /// `cloudhsm` itself.
+    /// Returns whether recordings include a forecast of CloudHSM's result. They do unless the cluster has the
+    /// `cloudhsm` profile, with which it already behaves like CloudHSM, or its profile isn't known yet.
     pub fn has_forecasts(&self) -> bool {
         self.cluster().is_some_and(|cluster| cluster.profile != Profile::CloudHsm)
     }
@@ -225,8 +240,8 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// Returns the code with which CloudHSM would reject the request,
-    /// or the reason why there is no prediction.
+    /// Returns the code with which CloudHSM would reject the request, or the reason why there is no
+    /// prediction.
     pub fn forecast(&self, request: &Request, options: SendOptions<'_>) -> Result<Response, Objection> {
         match self.dry_run(request, options) {
             Ok(Response::NoForecast(reason)) => Err(Objection::Unknown(reason)),
@@ -238,7 +253,7 @@ impl Client {
         }
     }
 
-    /// Has a node check a request against the rules of the `cloudhsm` profile, without executing the request.
+    /// Makes a node check a request against the rules of the `cloudhsm` profile, without executing it.
     ///
     /// # Errors
     ///
@@ -252,6 +267,7 @@ impl Client {
 }
 
 /// Saves the thread's last failure for a call that fails at its notification, before it sends any request.
+/// The failure is marked as counted, because the daemon has seen the notification.
 fn save_injected_failure(
     call: &CallNotification,
     code: ReturnCode,

@@ -1,8 +1,10 @@
-//! Detects that a fault plan has removed the token, even if the process made no call during the removal.
+//! Detects that a fault plan has simulated the removal of the token from its slot, even if the process made
+//! no call while the token was absent.
 //!
-//! A local client watches the removal counter in the daemon's watch page. When the counter changes, the
-//! client queries a node to learn whether its own token was affected. A remote client can't see the page, so
-//! it queries once, and the daemon rejects the client's next request after any later removal.
+//! A local client watches the removal counter in the daemon's [watch page](strongroom_wire::WATCH_FILE), a
+//! memory-mapped status file. When the counter changes, the client queries a node to learn whether its own
+//! token was affected. A remote client can't see the page. It queries a node once, and after any later
+//! removal the daemon rejects the client's next request.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
@@ -12,10 +14,12 @@ use crate::client::Client;
 use crate::nodes::selection::Route;
 use crate::send::SendOptions;
 
-/// The substitute for the removal counter in a client without a watch page. It differs from the initial
-/// `checked_count`, so such a client checks once.
+/// The value of the removal counter before the first removal. A client starts with this as `checked_count`.
+const NO_REMOVALS: u32 = 0;
+/// The substitute for the removal counter in a client without a watch page. It differs from [`NO_REMOVALS`],
+/// so such a client checks once.
 const COUNT_WITHOUT_PAGE: u32 = u32::MAX;
-/// The substitute for the daemon's time if a check got no response. No removal counts as later than this.
+/// The value of `known_until` after a check without a response. No removal is later than this time.
 const UNKNOWN_TIME: u64 = u64::MAX;
 
 /// What a client knows about the removals of its token.
@@ -31,7 +35,8 @@ impl KnownRemovals {
     /// Returns the state for a forked child. The daemon treats the child as a new client, so the child must
     /// check again.
     pub(crate) fn in_child(&self) -> Self {
-        Self { checked_count: 0.into(), known_until: self.known_until.load(Ordering::Relaxed).into() }
+        let known_until = self.known_until.load(Ordering::Relaxed);
+        Self { checked_count: NO_REMOVALS.into(), known_until: known_until.into() }
     }
 }
 
@@ -44,7 +49,7 @@ impl Client {
 
     /// Forces a new check, unless the watch page shows that no token has ever been removed.
     pub fn renew_removal_check(&self) {
-        self.removals.checked_count.store(0, Ordering::Release);
+        self.removals.checked_count.store(NO_REMOVALS, Ordering::Release);
     }
 
     /// Queries a node about removals since the last check. If the token was removed and the process has
@@ -63,21 +68,26 @@ impl Client {
                     on_removal(removal);
                 }
             }
-            // The check failed. A removal from before the first session must not close that session later on.
+            // The check failed, and there are no sessions. Make the next successful check ignore the removals
+            // before it, because a removal from before a session was opened must not close that session.
             _ if !has_sessions => known_until.store(UNKNOWN_TIME, Ordering::Relaxed),
+            // The check failed. Keep `known_until`, so that a later check still finds a missed removal.
             _ => {}
         }
 
-        // Mark the check as done even if no node responded. The next new connection renews the check.
+        // Mark the check as done even if no node responded, so that it isn't repeated for every call. Opening
+        // a new connection forces another check.
         self.removals.checked_count.store(count, Ordering::Release);
     }
 
+    /// Returns the daemon's removal counter, or a substitute if the client has no watch page.
     #[inline]
     fn removal_count(&self) -> u32 {
         match self.watch.removals() {
             Some(count) => count,
-            // In SoftHSM mode, there is no page until the token's daemon starts, and a check would start it.
-            None if self.config.token.is_some() => 0,
+            // In SoftHSM mode, there is no page until the token's daemon starts. Report no removals, because
+            // a check would start that daemon.
+            None if self.config.token.is_some() => NO_REMOVALS,
             None => COUNT_WITHOUT_PAGE,
         }
     }

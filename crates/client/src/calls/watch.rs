@@ -1,7 +1,10 @@
-//! Detects whether a daemon is *watching* the application's calls, which it does while it has a fault plan or
-//! is recording.
+//! Detects whether a daemon is *watching* the application's calls, which it does while it has a fault plan (a
+//! list of failures to inject) or is recording calls.
 //!
-//! The module calls [`is_watched`] before every PKCS#11 call, so that check takes only a few instructions and
+//! A local daemon publishes this status in its *watch page*, a file that clients map into memory. A remote
+//! daemon reports it in its replies.
+//!
+//! The PKCS#11 module calls [`is_watched`] before every call, so that check takes only a few instructions and
 //! no lock. Only if it returns true does the module consult the client of the call's cluster.
 
 use std::path::Path;
@@ -19,8 +22,8 @@ use crate::config::ClusterConfig;
 
 /// The watch page of the first daemon that this process uses. Every call reads its flags.
 static FIRST_PAGE: OnceLock<Arc<SharedWordsReader>> = OnceLock::new();
-/// The number of reasons to inspect every call that [`FIRST_PAGE`] doesn't show: a second local daemon, a
-/// remote daemon that reports that it's watching, or a trace file.
+/// The number of watchers that [`FIRST_PAGE`] doesn't cover. A second local daemon, a remote daemon that is
+/// watching, and a trace file each count as one.
 static OTHER_WATCHERS: AtomicU32 = AtomicU32::new(0);
 
 /// The flags of a watch page that make the module inspect calls.
@@ -57,6 +60,7 @@ impl Watch {
         }
 
         // In SoftHSM mode, any OS user could own the directory until a handshake has verified the daemon.
+        // Don't map a page from there before that.
         if config.token.as_ref().is_some_and(|token| !token.is_verified()) {
             return;
         }
@@ -64,6 +68,7 @@ impl Watch {
         if let Some(directory) = config.first_socket().and_then(Path::parent)
             && let Some(page) = open_page(&directory.join(WATCH_FILE))
         {
+            // If another thread has set the page in the meantime, keep that one.
             let _ = self.page.set(page);
         }
     }
@@ -80,8 +85,8 @@ impl Watch {
         page_flags | self.remote_flags.load(Ordering::Relaxed)
     }
 
-    /// Returns whether the daemon has fault plans, none of them affects `function`,
-    /// and calls aren't recorded.
+    /// Returns whether the daemon needs no notification for `function` although it has fault plans. That is
+    /// the case if the page lists the plans' functions, `function` isn't listed, and calls aren't recorded.
     pub(crate) fn ignores(&self, function: Function) -> bool {
         let relevant_flags = self.flags() & (WATCHED | LISTS_FUNCTIONS);
         if relevant_flags != HAS_PLAN | LISTS_FUNCTIONS {
@@ -102,7 +107,8 @@ impl Watch {
         self.page.get().map(|page| page.load(REMOVALS_WORD))
     }
 
-    /// Records whether the daemon is watching, according to a reply.
+    /// Records whether the daemon is watching, according to a reply. A reply doesn't distinguish between a
+    /// fault plan and a recording, so this sets or clears both flags.
     pub(crate) fn set_remote_status(&self, is_watched: bool) {
         let flags = if is_watched { WATCHED } else { 0 };
         let was_watched = self.remote_flags.swap(flags, Ordering::Relaxed) != 0;
@@ -124,7 +130,8 @@ fn open_page(path: &Path) -> Option<Arc<SharedWordsReader>> {
         return Some(Arc::clone(first));
     }
 
-    // `is_watched` reads only the first page, so a second daemon forces every call onto the slow path.
+    // `is_watched` reads only the first page, so it would miss this daemon's flags. Make it always return
+    // true instead.
     watch_always();
     Some(page)
 }

@@ -1,4 +1,8 @@
 //! The methods of [`Client`] that log in, log out and renew the login.
+//!
+//! A node responds to a login with a *ticket*, which the client then presents in place of the password. Each
+//! ticket that the client stores gets a new [`LoginGeneration`], by which threads detect that another thread
+//! has changed the login.
 
 use std::sync::atomic::Ordering;
 
@@ -14,14 +18,14 @@ use crate::nodes::selection::Route;
 use crate::output::log::Level;
 use crate::send::SendOptions;
 
-/// The name of the officer that a login without a user name refers to.
+/// The user name that is assumed if an officer (the role `admin`) logs in without a name.
 const DEFAULT_OFFICER: &str = "admin";
 /// The delay before a failed renewal is retried, in milliseconds.
 const RENEWAL_RETRY_DELAY_MS: u64 = 1000;
 
 impl Client {
-    /// Logs in with a password. The client keeps the resulting ticket,
-    /// and presents it to each node that it uses.
+    /// Logs in with a password. The client keeps the resulting ticket, and presents it to each node that it
+    /// uses.
     ///
     /// # Errors
     ///
@@ -30,7 +34,8 @@ impl Client {
         self.send_login(session, login.role, login.user.clone(), &Request::Login(login))
     }
 
-    /// Logs in with a password and a second factor. `signed` has the nodes' challenges, signed by the user.
+    /// Logs in with a password and a second factor. `signed` contains challenges from the nodes, which the
+    /// user has signed with the second factor's key.
     ///
     /// # Errors
     ///
@@ -39,6 +44,7 @@ impl Client {
         self.send_login(session, login.role, login.user.clone(), &Request::LoginWithKey { login, signed })
     }
 
+    /// Sends a login request for `role` and `user`, and stores the resulting ticket.
     fn send_login(&self, session: u64, role: Role, user: Option<UserName>, request: &Request) -> Result<()> {
         let extras = Extras { earlier_login: self.state.read().earlier_login, ..Extras::default() };
         let options = SendOptions { session, extras: Some(&extras), ..SendOptions::default() };
@@ -92,8 +98,8 @@ impl Client {
     /// Logs out. A node revokes the tickets of this process, and the client discards its ticket even if no
     /// node is reachable.
     ///
-    /// A ticket inherited from the parent process is discarded but not revoked,
-    /// because the parent still uses it.
+    /// A ticket inherited from the parent process is discarded but not revoked, because the parent still uses
+    /// it.
     ///
     /// # Errors
     ///
@@ -112,6 +118,7 @@ impl Client {
         Ok(())
     }
 
+    /// Sends the logout request. If it succeeds, the next login can report that this login has ended.
     fn revoke_tickets(&self, generation: LoginGeneration) {
         match self.send(&Request::Logout, SendOptions::probe(Route::Any)) {
             Ok(_) => self.state.write(|state| {
@@ -139,7 +146,7 @@ impl Client {
         self.state.read().login.as_ref().map(|login| login.role)
     }
 
-    /// Discards the login without notifying a node. Each connection is logged out by its next request.
+    /// Discards the login without notifying a node. Each connection loses its login with its next request.
     pub fn discard_login(&self) {
         self.discard_login_if_current(self.login_generation.load(Ordering::Acquire));
     }
@@ -168,9 +175,9 @@ impl Client {
     /// Exchanges the ticket for a new one if its renewal time has come. One thread renews the ticket, while
     /// the other threads continue with the old ticket.
     ///
-    /// [`Self::send`] calls this method automatically. Also call it before [`Self::identity`] if no request
-    /// has been sent yet: until the renewal, a forked child reports its parent's login, which may have ended
-    /// with the parent.
+    /// [`Self::send`] calls this method automatically. In a forked child that hasn't sent a request yet, also
+    /// call it before [`Self::identity`]. Until the renewal, the child reports its parent's login, which may
+    /// have ended with the parent.
     pub fn renew_if_due(&self) {
         let renew_at = self.renew_at_ms.load(Ordering::Acquire);
         if renew_at == NEVER {
@@ -181,8 +188,8 @@ impl Client {
             return;
         }
 
-        // Postponing the renewal time claims the renewal for this thread,
-        // and schedules a retry in case it fails.
+        // Postponing the renewal time claims the renewal for this thread, and schedules a retry in case it
+        // fails.
         let retry_at = now + RENEWAL_RETRY_DELAY_MS;
         if self.renew_at_ms.compare_exchange(renew_at, retry_at, Ordering::AcqRel, Ordering::Acquire).is_err()
         {
@@ -198,7 +205,7 @@ impl Client {
         let generation = self.login_generation.load(Ordering::Acquire);
         let ticket = self.send(&Request::Renew, SendOptions::probe(Route::Any))?.response.into_ticket()?;
 
-        // Another thread may have logged out or in during the request. The new ticket is then obsolete.
+        // Another thread may have logged out or in during the request. In that case, drop the new ticket.
         self.state.write(|state| {
             if let Some(login) = state.login.take_if(|login| login.generation == generation) {
                 self.store_ticket(state, login.role, login.user, ticket);

@@ -1,4 +1,4 @@
-//! The login of this process, and the ticket that proves it.
+//! The login of this process, and the [`Ticket`] with which the client proves that login to nodes.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -13,7 +13,7 @@ const MIN_RENEWAL_INTERVAL_MS: u64 = 500;
 /// A login that the client considers valid.
 #[derive(Clone, Debug)]
 pub(crate) struct ActiveLogin {
-    /// The login's sequence number in this process. Renewing the ticket starts a new generation.
+    /// The number that identifies this login and its ticket. Renewing the ticket starts a new generation.
     pub(crate) generation: LoginGeneration,
     pub(crate) role: Role,
     /// The user's name, or `None` for the role's default user.
@@ -24,8 +24,8 @@ pub(crate) struct ActiveLogin {
     pub(crate) is_inherited: bool,
 }
 
-/// Returns when to renew a ticket that was received at `now_ms`, which is halfway through its remaining
-/// lifetime. Both times are on the clock of [`Client::now_ms`](super::Client::now_ms).
+/// Returns when to renew a ticket that was received at `now_ms`. The renewal is halfway through the ticket's
+/// remaining lifetime. Both times are on the clock of [`Client::now_ms`](super::Client::now_ms).
 pub(crate) fn renewal_time_ms(ticket: &Ticket, now_ms: u64) -> u64 {
     let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     let remaining_ms = ticket.expires.saturating_sub(unix_time).saturating_mul(1000);

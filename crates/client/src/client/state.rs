@@ -15,9 +15,10 @@ use crate::nodes::node_pool::NodePool;
 #[derive(Debug)]
 pub(crate) struct State {
     pub(crate) node_pools: Vec<Arc<NodePool>>,
+    /// The latest information about the cluster, or `None` until the client has reached a node.
     pub(crate) cluster: Option<Arc<ClusterInfo>>,
     pub(crate) login: Option<ActiveLogin>,
-    /// The state of the previous login, which the next login request reports to the node.
+    /// Whether this process's previous ticket may still be valid. The next login request reports this.
     pub(crate) earlier_login: EarlierLogin,
     /// For each session, the nodes on which it has objects or multi-part operations.
     pub(crate) sessions: BTreeMap<u64, Vec<NodeId>>,
@@ -30,9 +31,7 @@ impl State {
         let node_pools = config
             .nodes
             .iter()
-            .map(|endpoint| {
-                Arc::new(NodePool::new(endpoint.clone(), true, None).prefer_if(config.prefer_listed))
-            })
+            .map(|endpoint| Arc::new(NodePool::configured(endpoint.clone()).prefer_if(config.prefer_listed)))
             .collect();
 
         Self {
@@ -45,8 +44,8 @@ impl State {
         }
     }
 
-    /// Returns the initial state of a forked child, which inherits the login but has no
-    /// sessions of its own yet.
+    /// Returns the initial state of a forked child, which inherits the login but has no sessions of its own
+    /// yet.
     pub(crate) fn in_child(&self) -> Self {
         Self {
             node_pools: self.node_pools.iter().map(|node_pool| Arc::new(node_pool.in_child())).collect(),
@@ -63,7 +62,7 @@ impl State {
         self.login.as_ref().is_some_and(|login| login.generation == generation)
     }
 
-    /// Returns the nodes that may hold session objects of this process group.
+    /// Returns the nodes that may hold session objects of this process or of its ancestors.
     pub(crate) fn used_nodes(&self) -> BTreeSet<NodeId> {
         self.sessions.values().flatten().chain(&self.inherited_nodes).copied().collect()
     }
@@ -77,8 +76,8 @@ impl State {
     }
 }
 
-/// Returns whether a response shows that its request left a session object or a multi-part
-/// operation on the node.
+/// Returns whether a response shows that its request left a session object or a multi-part operation on the
+/// node.
 pub(crate) fn created_session_state(response: &Response) -> bool {
     matches!(response, Response::Streaming { .. })
         || response.objects().any(|object| matches!(object.handle.location(), ObjectLocation::Node(_)))

@@ -48,7 +48,7 @@ use super::{
 
 /// The maximum of `spin_us`. Busy-waiting any longer costs more than the sleep that it avoids.
 const MAX_SPIN_US: u64 = 1000;
-/// The name of the subdirectory of a home directory that contains the nodes' sockets.
+/// The name of the directory with the nodes' sockets, inside the daemon's home directory.
 const SOCKET_DIRECTORY: &str = "s";
 
 /// A mistake in `client.toml`.
@@ -196,7 +196,7 @@ struct Server {
 }
 
 impl Table {
-    /// Validates the table and converts it, except for the TLS settings.
+    /// Validates the table and converts it. The caller fills in the TLS settings and the file's path.
     fn into_config(self, directory: Option<&Path>) -> Result<ClusterConfig, ClusterError> {
         if self.nodes.is_empty() && self.servers.is_empty() {
             return Err(ClusterError::NoNodes);
@@ -244,7 +244,7 @@ impl Table {
 
     /// Returns the resolved paths of the certificates, or `None` if the cluster doesn't use TLS.
     fn tls_files(&self, directory: Option<&Path>) -> Result<Option<TlsFiles>, ClusterError> {
-        let own = match (&self.client_cert, &self.client_key) {
+        let certificate_and_key = match (&self.client_cert, &self.client_key) {
             (Some(certificate), Some(key)) => {
                 Some((resolve_path(directory, certificate)?, resolve_path(directory, key)?))
             }
@@ -253,7 +253,10 @@ impl Table {
         };
 
         match &self.ca_file {
-            Some(ca) => Ok(Some(TlsFiles { ca: resolve_path(directory, ca)?, own, tls12: self.tls12 })),
+            Some(ca) => {
+                let ca = resolve_path(directory, ca)?;
+                Ok(Some(TlsFiles { ca, own: certificate_and_key, tls12: self.tls12 }))
+            }
             None if self.servers.is_empty() => Ok(None),
             None => Err(ClusterError::NoCaFile),
         }
@@ -262,10 +265,11 @@ impl Table {
 
 /// Parses an entry of `nodes`. A relative socket path starts at `directory`.
 fn parse_socket(address: &str, directory: Option<&Path>) -> Result<Endpoint, ParseEndpointError> {
+    // Without a directory, the path must be absolute, which `Endpoint`'s own parser checks.
     let Some(directory) = directory else { return address.parse() };
     let path = match address.strip_prefix("unix:") {
         Some(path) if !path.is_empty() && !path.contains('\0') => Path::new(path),
-        // The strict parser has the error messages for malformed addresses.
+        // The address is malformed. Let `Endpoint`'s parser reject it, because it has the error messages.
         _ => return address.parse(),
     };
 
@@ -278,11 +282,11 @@ fn parse_socket(address: &str, directory: Option<&Path>) -> Result<Endpoint, Par
     Ok(Endpoint::Unix(directory.join(path)))
 }
 
-/// Returns whether a configured socket directory is missing because the daemon's home directory is a volume
-/// that this client sees at `config_directory`.
+/// Returns whether a configured socket directory is missing only because this client has mounted the daemon's
+/// home directory at another path, `config_directory`. The sockets are then next to the configuration file.
 ///
 /// The daemon writes absolute socket paths, because released modules don't accept relative ones. Those paths
-/// are wrong wherever the volume has a different mount point.
+/// are wrong in a container that mounts the home directory elsewhere.
 fn is_mounted_elsewhere(socket_directory: &Path, config_directory: &Path) -> bool {
     socket_directory.is_absolute()
         && socket_directory.ends_with(SOCKET_DIRECTORY)

@@ -18,7 +18,8 @@ use super::paths::{RelativePathError, resolve_path};
 use super::tls::{Tls, TlsFiles};
 use super::{ClusterConfig, Config, ConfigError, Endpoint, Logging, Retry, text_file};
 
-/// The command that error messages suggest for editing the file, unless the program runs under an AWS name.
+/// The command that error messages suggest for editing the file. A program that is installed under the name
+/// of one of AWS's programs suggests AWS's tool instead.
 pub(super) const DEFAULT_TOOL: &str = "strongroom configure";
 /// The placeholder for the HSM's address in the file that AWS's packages install. Setup scripts replace it.
 pub const ADDRESS_PLACEHOLDER: &str = "%%HSM_IP_ADDRESS%%";
@@ -66,18 +67,21 @@ pub(super) struct File {
     strongroom: Option<AddressRecord>,
 }
 
-/// A record of the time at which a file's addresses were set.
+/// A record of the time at which a file's HSM addresses were set.
 ///
-/// `strongroom run` ignores addresses that were set before the run, and normally infers that from the file's
-/// timestamp. When `configure` changes only options, it stores this record, so that the new timestamp doesn't
-/// make an old address look like the run's own.
+/// Under `strongroom run`, the client ignores addresses that were set before the run started. It normally
+/// takes that time from the file's timestamp. But changing an option updates the timestamp too, which would
+/// make an old address look new. `configure` therefore stores this record when it changes only options.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct AddressRecord {
+    /// The addresses that the time applies to, as `HOST:PORT`.
     addresses: Vec<String>,
-    /// The time in the unit of a file's `Stamp`. It's a string, because JSON tools round such large numbers.
+    /// The time in nanoseconds, like a file's timestamp. It's a string, because JSON tools round such large
+    /// numbers.
     address_time: String,
 }
 
+/// An element of `"clusters"`.
 #[derive(Deserialize)]
 struct Entry {
     cluster: Cluster,
@@ -136,9 +140,11 @@ pub(super) fn parse<'a>(
     File::parse(text, tool)?.into_config(directory, tool)
 }
 
-/// Applies the options and log settings of AWS files to a configuration that came from a different file. If
-/// the AWS files disagree, the first one wins.
+/// Applies the options and log settings of AWS files to a configuration that came from a different file.
+///
+/// An option that any file enables is enabled. For `retry_mode` and the log settings, the first file wins.
 pub(super) fn add_options(files: Vec<File>, config: &mut Config) {
+    // Apply the files in reverse order, so that the first file's values overwrite the others.
     for entry in files.iter().rev().filter_map(|file| file.clusters.first()) {
         for cluster in &mut config.clusters {
             entry.cluster.options.apply(cluster);
@@ -151,8 +157,10 @@ pub(super) fn add_options(files: Vec<File>, config: &mut Config) {
 }
 
 impl AddressRecord {
-    /// Returns the record to store in `text`, which is about to replace the file at `path` without adding an
-    /// address. Returns `None` if `text` has no address, or if the existing file can't be read.
+    /// Returns the record that preserves the address time of the file at `path`. `text` is about to replace
+    /// that file, and must not add an address.
+    ///
+    /// Returns `None` if `text` has no address, or if the existing file can't be read.
     pub fn for_change(path: &Path, text: &str) -> Option<Self> {
         let time = match File::read(path, DEFAULT_TOOL).ok()?.recorded_address_time() {
             Some(recorded) => recorded,
@@ -193,6 +201,7 @@ impl File {
         Ok(Config { clusters, logging: self.logging })
     }
 
+    /// Returns whether the file has an HSM address other than [`ADDRESS_PLACEHOLDER`].
     pub(super) fn has_address(&self) -> bool {
         !self.addresses().is_empty()
     }
@@ -204,7 +213,7 @@ impl File {
         record.address_time.parse().ok()
     }
 
-    /// Returns the names of the first cluster's options that differ from their defaults.
+    /// Returns the names of the first cluster's AWS options that differ from their defaults.
     pub(super) fn option_names(&self) -> Vec<&'static str> {
         let Some(Entry { cluster: Cluster { options, .. } }) = self.clusters.first() else {
             return Vec::new();
@@ -228,6 +237,7 @@ impl File {
 }
 
 impl Options {
+    /// Applies the AWS options that are set, and leaves the cluster's other settings unchanged.
     fn apply(&self, cluster: &mut ClusterConfig) {
         if self.disable_key_availability_check {
             cluster.availability = Availability::OneNode;
@@ -258,8 +268,8 @@ impl Cluster {
 
         let ca = self.hsm_ca_file.as_deref().ok_or(ClusterError::NoCaFile { tool })?;
         let ca = resolve_path(directory, ca).map_err(ClusterError::RelativeCaFile)?;
-        let own = self.client_certificate(directory)?;
-        let tls = Tls::load(TlsFiles { ca, own, tls12: false })
+        let certificate_and_key = self.client_certificate(directory)?;
+        let tls = Tls::load(TlsFiles { ca, own: certificate_and_key, tls12: false })
             .map_err(|error| ClusterError::Tls { error, tool })?;
 
         let mut config = ClusterConfig {
@@ -291,6 +301,9 @@ impl Cluster {
             self.client_key_path.as_deref(),
             ["client_cert_path", "client_key_path"],
         )?;
+
+        // A file that was written for AWS's client may name the certificate that ships with that client. If
+        // that certificate is missing, connect without it instead of failing.
         let outer = outer.filter(|(certificate, _)| !is_missing_aws_default(certificate));
 
         let Some((certificate, key)) = inner.or(outer) else { return Ok(None) };

@@ -22,8 +22,8 @@ pub enum ConfigError {
         /// The paths that the client tried.
         looked: Vec<PathBuf>,
     },
-    /// The program runs under one of AWS's names, and its AWS configuration file is
-    /// missing or has no address.
+    /// The program is installed under the name of one of AWS's programs, and the configuration file of AWS's
+    /// program is missing or has no HSM address.
     #[error(
         "{} names no HSM: run `{tool} -a ADDRESS`, or start the program with `strongroom run --profile cloudhsm` \
          and without sudo, which drops the run's variables",
@@ -82,7 +82,7 @@ impl ConfigError {
     pub fn line(&self) -> Option<usize> {
         let Self::Invalid { message, .. } = self else { return None };
 
-        // The TOML and JSON parsers both report a position in the form "at line 6".
+        // The TOML and JSON parsers both report a position in the form "at line 6", so take the number there.
         let (_, position) = message.split_once("at line ")?;
         position.split([',', ' ', ':']).next()?.parse().ok()
     }
@@ -131,6 +131,7 @@ fn describe_origin(path: Option<&Path>) -> String {
 
 /// Returns the directory above `path` that the current OS user isn't allowed to enter, if there is one.
 fn inaccessible_ancestor(path: &Path) -> Option<&Path> {
+    // The lookup of a path is denied for everything below such a directory, but not for the directory itself.
     let topmost_denied = path.ancestors().take_while(|path| is_permission_denied(path)).last()?;
     topmost_denied.parent()
 }
@@ -147,8 +148,8 @@ fn directory_access_hint(directory: &Path) -> String {
     )
 }
 
-fn not_found_hint(searched: &[PathBuf]) -> String {
-    match searched.iter().find_map(|path| inaccessible_ancestor(path)) {
+fn not_found_hint(looked: &[PathBuf]) -> String {
+    match looked.iter().find_map(|path| inaccessible_ancestor(path)) {
         Some(directory) => format!("Permission denied: {}", directory_access_hint(directory)),
         None => format!("Run `strongroom up` to create a cluster and its {FILE_NAME}"),
     }

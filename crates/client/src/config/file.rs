@@ -14,7 +14,8 @@ impl Config {
         Self::check(path, &text_file::read(path)?)
     }
 
-    /// Reads a file in AWS CloudHSM's format, regardless of its extension.
+    /// Reads a file in AWS CloudHSM's format, regardless of its extension. Error messages suggest correcting
+    /// the file with the command `tool`.
     ///
     /// # Errors
     ///
@@ -29,8 +30,10 @@ impl Config {
         cloudhsm::File::read(path, cloudhsm::DEFAULT_TOOL).map(|file| file.option_names()).unwrap_or_default()
     }
 
-    /// Parses `text` as if it were the content of the file at `path`, which needn't exist. The path selects
-    /// the format, and relative paths start at its directory.
+    /// Parses `text` as if it were the content of the file at `path`, and loads the certificates that it
+    /// names.
+    ///
+    /// The file needn't exist. Its extension selects the format, and relative paths start at its directory.
     ///
     /// # Errors
     ///
@@ -63,8 +66,8 @@ impl Config {
         Ok(config.with_origin(path))
     }
 
-    /// Validates the text of a `client.toml` like [`Self::check`], but doesn't read the certificates. Those
-    /// files may be accessible only to the OS users of the applications.
+    /// Validates the text of a `client.toml` like [`Self::check`], but doesn't read the certificates. The
+    /// caller may have no access to those files, if only the applications' OS users may read them.
     ///
     /// # Errors
     ///
@@ -83,7 +86,7 @@ impl Config {
         client_toml::parse(text, None).map_err(|error| ConfigError::invalid(None, error))
     }
 
-    /// Records the configuration's file in each cluster, for error messages.
+    /// Stores the path of the configuration file in each cluster, for error messages.
     fn with_origin(mut self, path: &Path) -> Self {
         for cluster in &mut self.clusters {
             cluster.file = Some(path.to_owned());

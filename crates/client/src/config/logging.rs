@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde::Deserialize;
 use strongroom_model::DateTime;
 
-/// The settings of the module's log in AWS CloudHSM's configuration file. `STRONGROOM_LOG` overrides them.
+/// The library's log settings in AWS CloudHSM's configuration file. `STRONGROOM_LOG` overrides them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Logging {
     /// The destination of the log: `term` for standard error, or `file`.
@@ -21,15 +21,15 @@ pub struct Logging {
 }
 
 impl Logging {
-    /// Returns the path of the log file for a time in seconds since the Unix epoch. Returns `None` if the log
-    /// doesn't go to a file, or if the path is relative.
-    pub fn file_at(&self, seconds: u64) -> Option<PathBuf> {
+    /// Returns the path of the log file at the time `unix_seconds`, which matters for rotation. Returns
+    /// `None` if the log doesn't go to a file, or if the path is relative.
+    pub fn file_at(&self, unix_seconds: u64) -> Option<PathBuf> {
         if self.log_type.as_deref() == Some("term") {
             return None;
         }
         let mut path = OsString::from(self.log_file.as_ref()?);
 
-        let DateTime { year, month, day, hour, .. } = DateTime::from_unix(seconds);
+        let DateTime { year, month, day, hour, .. } = DateTime::from_unix(unix_seconds);
         match self.log_interval.as_deref() {
             Some("daily") => path.push(format!(".{year:04}-{month:02}-{day:02}")),
             Some("hourly") => path.push(format!(".{year:04}-{month:02}-{day:02}-{hour:02}")),

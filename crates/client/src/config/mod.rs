@@ -45,8 +45,9 @@ const DEFAULT_RECONNECT_MS: u64 = 3000;
 /// The default of `call_timeout_ms`. It's generous, because a commit to a slow disk or a request to an
 /// overloaded node can take seconds.
 const DEFAULT_CALL_TIMEOUT_MS: u64 = 60_000;
-/// The default of `spin_us`. P-256 operations finish within this time even on a shared core, and RSA
-/// signatures don't. For slower operations, waking a sleeping core adds only about a tenth to the total time.
+/// The default of `spin_us`. P-256 operations finish within this time, even on a shared core. Slower
+/// operations such as RSA signatures don't, but there waking a sleeping core adds only about a tenth to the
+/// total time.
 const DEFAULT_SPIN_US: u64 = 200;
 
 /// The clusters that an application can use.
@@ -75,8 +76,8 @@ pub struct ClusterConfig {
     pub call_timeout_ms: u64,
     /// The policy for retrying requests.
     pub retry: Retry,
-    /// How long a lone caller busy-waits for its response before it sleeps, in microseconds.
-    /// 0 disables busy-waiting.
+    /// How long a request busy-waits for its response before it sleeps, in microseconds. This applies only
+    /// while the client has no other request in flight, and 0 disables it.
     pub spin_us: u64,
     /// Whether discovered nodes get requests only while none of the nodes in [`Self::nodes`] is reachable.
     pub prefer_listed: bool,
@@ -85,7 +86,7 @@ pub struct ClusterConfig {
     /// The encoding in which applications get the public keys of Edwards and Montgomery curves. With `None`,
     /// they get the encoding that the cluster has stored.
     pub ec_point: Option<EcPoint>,
-    /// The number of nodes that must have a token key when it's created or used.
+    /// The number of nodes that must have a persistent (token) key when it's created or used.
     pub availability: Availability,
     /// The name that the cluster must report. With `None`, the client accepts any cluster.
     pub cluster_id: Option<String>,
@@ -95,17 +96,20 @@ pub struct ClusterConfig {
     pub clear_key_extraction: bool,
     /// Whether the module and the Java provider offer ECDH without a KDF.
     pub ecdh_without_kdf: bool,
-    /// Whether the module can store certificates with the `cloudhsm` profile.
+    /// Whether the module can store certificates in a cluster that has the `cloudhsm` profile.
     pub certificate_storage: bool,
-    /// The twin file, which describes a device that the module imitates.
+    /// The twin file, which describes another PKCS#11 device. The module then imitates that device.
     pub twin: Option<PathBuf>,
-    /// Whether a twin also applies those of the device's defaults that weaken the protection of keys.
+    /// Whether the module also imitates those of the `twin`'s defaults that weaken the protection of keys.
     pub weak_defaults: bool,
-    /// Whether the module fetches the cluster's quirks during `C_Initialize`. If no node responds, the module
-    /// assumes the default quirks. AWS CloudHSM's file format enables this,
-    /// because its nodes are on other machines.
+    /// Whether the module connects during `C_Initialize` to fetch the cluster's *quirks*, the CloudHSM
+    /// behaviors that are turned on. If no node responds, the module assumes the default quirks.
+    ///
+    /// AWS CloudHSM's file format enables this, because its nodes are on other machines, where the module
+    /// can't read their quirks file.
     pub connect_at_initialize: bool,
-    /// In SoftHSM mode, the token's daemon, which the client starts on demand.
+    /// In SoftHSM mode, where the module replaces SoftHSM's library, the daemon that serves the token. The
+    /// client starts that daemon on demand.
     pub token: Option<Arc<TokenDaemon>>,
 }
 
@@ -134,7 +138,8 @@ pub enum EcPoint {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Endpoint {
-    /// The absolute path of a local socket, or of its port file.
+    /// The absolute path of a Unix socket. In portable mode (on Windows and macOS), this is the path of a
+    /// file that names a loopback port instead.
     Unix(PathBuf),
     /// A TCP address, for TLS.
     Tcp {
@@ -172,9 +177,10 @@ impl ClusterConfig {
         }
     }
 
-    /// Returns the cluster's profile as far as it's known without connecting to a node. The result is
-    /// `cloudhsm` if a daemon on this machine has written a quirks file for the cluster,
-    /// and `standard` otherwise.
+    /// Returns the cluster's profile as far as it's known without connecting to a node.
+    ///
+    /// For a cluster with the `cloudhsm` profile, a daemon on this machine writes a [`quirks_file`] next to
+    /// the sockets. Without that file, the result is the `standard` profile.
     pub fn local_profile(&self) -> ProfileSettings {
         let Some(quirks) = self.first_socket().and_then(quirks_file::read_beside) else {
             return ProfileSettings::default();
@@ -208,7 +214,7 @@ impl FromStr for Endpoint {
             return Err(ParseEndpointError::NoScheme(text.to_owned()));
         };
 
-        // A relative path would depend on each application's working directory.
+        // Reject a relative path, because it would depend on each application's working directory.
         if !Path::new(path).is_absolute() || path.contains('\0') {
             let root = std::path::absolute("/").unwrap_or_default();
             return Err(ParseEndpointError::NotAbsolute { text: text.to_owned(), root });

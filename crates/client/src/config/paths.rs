@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 #[error("the path {0:?} must begin with /")]
 pub(super) struct RelativePathError(PathBuf);
 
-/// Makes a path from a configuration absolute. A relative path starts at the configuration file's
-/// `directory`, because every application has a different working directory.
+/// Makes a path from a configuration absolute. A relative path starts at `directory`, which contains the
+/// configuration file. The working directory isn't used, because it differs between applications.
 pub(super) fn resolve_path(directory: Option<&Path>, path: &Path) -> Result<PathBuf, RelativePathError> {
     if path.is_absolute() {
         return Ok(path.to_owned());

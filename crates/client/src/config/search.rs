@@ -1,4 +1,8 @@
 //! Searches for the configuration file, following the steps of [`Caller::order`].
+//!
+//! An *AWS file* is a configuration file of AWS CloudHSM's client. The search selects one only if it has a
+//! usable HSM address. Otherwise the search continues, and the file's options apply to the cluster that is
+//! found instead.
 
 use std::ffi::OsString;
 use std::io::ErrorKind;
@@ -28,6 +32,7 @@ pub struct Choice {
 /// A search for the configuration file of one program.
 pub struct Resolver<'a> {
     caller: Caller<'a>,
+    /// The function that looks up environment variables.
     variable: &'a dyn Fn(&str) -> Option<OsString>,
     /// The AWS files that the search skipped because they have no usable address. Their options still apply.
     option_files: Vec<cloudhsm::File>,
@@ -61,7 +66,7 @@ impl<'a> Resolver<'a> {
         let mut looked = Vec::new();
         for &step in self.caller.order() {
             for path in self.candidates(step) {
-                if self.accepts(step, &path)? {
+                if self.evaluate_candidate(step, &path)? {
                     return Ok(Choice { path, step });
                 }
                 if !looked.contains(&path) {
@@ -85,20 +90,22 @@ impl<'a> Resolver<'a> {
         let choice = self.resolve()?;
         let mut config = match choice.step {
             step if has_aws_format(step) => Config::from_cloudhsm_file(&choice.path, self.tool())?,
+            // A home directory without a `client.toml` counts as a failed search, not as an unreadable file.
             Step::HomeVariable if is_absent(&choice.path) => {
                 return Err(ConfigError::NotFound { looked: vec![choice.path] });
             }
             _ => Config::from_file(&choice.path)?,
         };
 
-        // A program under an AWS name must not fall back to a cluster that doesn't behave like CloudHSM.
+        // A program that is installed under one of AWS's names must not fall back to a cluster that doesn't
+        // behave like CloudHSM.
         let is_aws_name = matches!(self.caller, Caller::AwsName { .. });
         if is_aws_name && !config.clusters.first().is_some_and(may_imitate_cloudhsm) {
             return Err(self.no_address_error());
         }
 
-        // The options of skipped AWS files apply only to a cluster that stands in for AWS's. An AWS file that
-        // has an address brings its own options.
+        // Apply the options of the skipped AWS files, because the selected cluster stands in for theirs. If
+        // the selected file is an AWS file itself, only its own options apply.
         if !has_aws_format(choice.step) {
             cloudhsm::add_options(self.option_files, &mut config);
         }
@@ -126,27 +133,32 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    /// Returns whether the search stops at this candidate.
-    fn accepts(&mut self, step: Step, path: &Path) -> Result<bool, ConfigError> {
+    /// Returns whether the search stops at this candidate. A rejected AWS file may be saved for its options.
+    fn evaluate_candidate(&mut self, step: Step, path: &Path) -> Result<bool, ConfigError> {
         if has_aws_format(step) {
-            return self.has_usable_address(step, path);
+            return self.evaluate_aws_file(step, path);
         }
 
         Ok(match step {
             // A home directory is recognized by its lock file.
             Step::HomeOfConfig => path.ends_with(FILE_NAME) && path.with_file_name("lock").exists(),
-            Step::DefaultHome => self.caller != Caller::KeyCommand { is_default_home_used: false },
-            // `configure` creates the file if it's missing.
+            // A key command skips a default home directory that isn't in use. Other callers accept it as is.
+            Step::DefaultHome => !matches!(self.caller, Caller::KeyCommand { is_default_home_used: false }),
+            // `configure` accepts a missing file too, because it creates the file.
             Step::UserDirectory | Step::SystemDirectory => {
                 self.caller == Caller::Configure || !is_absent(path)
             }
+            // A file that the user has named is selected even if it's missing. The user then gets an error,
+            // instead of a different cluster.
             _ => true,
         })
     }
 
     /// Returns whether an AWS configuration file has an address that this process should use. If the file has
     /// no such address, its options are saved in `option_files`.
-    fn has_usable_address(&mut self, step: Step, path: &Path) -> Result<bool, ConfigError> {
+    fn evaluate_aws_file(&mut self, step: Step, path: &Path) -> Result<bool, ConfigError> {
+        // A missing file is an error only if `CLOUDHSM_CONFIG_FILENAME` names it. Even then, `AwsFileInRun`
+        // skips it, so that the next step can select the run's own cluster.
         let is_required = step != Step::AwsFileInRun && self.path(CLOUDHSM_VARIABLE).is_some();
         if !is_required && is_absent(path) {
             return Ok(false);
@@ -155,14 +167,15 @@ impl<'a> Resolver<'a> {
         // `strongroom run` can't give its command a private copy of AWS's files, because scripts edit them in
         // place with sudo, sed or jq. An address that was set before the run started is therefore ignored: it
         // belongs to the machine's own setup or to an earlier run.
-        let changed = stamp(path).ok().map(|stamp| stamp.changed);
+        let changed_at = stamp(path).ok().map(|stamp| stamp.changed);
 
         let file = match cloudhsm::File::read(path, self.tool()) {
             Ok(file) => file,
-            Err(_) if self.is_before_run(changed) => return Ok(false),
+            // The address in such an old file would be ignored anyway, so its errors must not stop the run.
+            Err(_) if self.is_before_run(changed_at) => return Ok(false),
             Err(error) => return Err(error),
         };
-        if file.has_address() && !self.is_before_run(file.recorded_address_time().or(changed)) {
+        if file.has_address() && !self.is_before_run(file.recorded_address_time().or(changed_at)) {
             return Ok(true);
         }
 
@@ -183,14 +196,15 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    /// Returns whether this process is under a `strongroom run` that started after `time`.
+    /// Returns whether this process is under a `strongroom run` that started after `time`. Both times are in
+    /// nanoseconds, like file timestamps.
     fn is_before_run(&self, time: Option<i128>) -> bool {
         time.zip(self.run_start()).is_some_and(|(time, start)| time < start)
     }
 
-    /// Returns the start time of the enclosing `strongroom run`, if there is one. A run sets both
-    /// `STRONGROOM_CONFIG` and `STRONGROOM_STARTED`.
+    /// Returns the start time of the enclosing `strongroom run`, if there is one.
     fn run_start(&self) -> Option<i128> {
+        // A run sets both variables, so the start time doesn't count without `STRONGROOM_CONFIG`.
         self.path(CONFIG_VARIABLE)?;
         (self.variable)(STARTED_VARIABLE)?.to_str()?.parse().ok()
     }
@@ -229,8 +243,8 @@ fn is_absent(path: &Path) -> bool {
     })
 }
 
-/// Returns whether a cluster might behave like CloudHSM. A remote cluster or a twin always might, because
-/// only the profile of a local cluster is known without connecting.
+/// Returns whether a cluster might behave like CloudHSM. Only the profile of a local cluster is known without
+/// connecting, so a remote cluster is accepted. So is a twin, which imitates another device.
 fn may_imitate_cloudhsm(cluster: &ClusterConfig) -> bool {
     cluster.tls.is_some() || cluster.twin.is_some() || cluster.local_profile().profile == Profile::CloudHsm
 }

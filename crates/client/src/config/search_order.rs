@@ -1,6 +1,9 @@
 //! The order in which each program searches for its configuration. The table in
 //! `docs/reference/client-configuration.md` is generated from this file.
 //!
+//! A *home directory* contains all files of a daemon, including a `client.toml` for its clusters. *AWS's
+//! file* is the configuration file that the corresponding program of AWS CloudHSM's client reads.
+//!
 //! The orders differ on purpose. If commands used the module's order, `strongroom key delete` could act on a
 //! remote cluster that was configured for applications. If the module used the commands' order,
 //! `strongroom up` would redirect those applications to the local cluster.
@@ -15,8 +18,8 @@ pub enum Caller<'a> {
         /// The files that AWS's version of the library reads.
         files: &'a [&'a str],
     },
-    /// The module or the command, running under one of AWS's names. It searches none of Strongroom's
-    /// directories, so it can't reach the wrong cluster by accident.
+    /// The module or the command, installed under the name of one of AWS's programs. It searches none of
+    /// Strongroom's directories, so it can't reach the wrong cluster by accident.
     AwsName {
         /// The file that AWS's program reads.
         file: &'a str,
@@ -25,7 +28,7 @@ pub enum Caller<'a> {
     },
     /// A `strongroom` command that manages keys or users.
     KeyCommand {
-        /// Whether the default home directory has clusters, even if its `client.toml` is missing.
+        /// Whether the default home directory is in use, even if its `client.toml` is missing.
         is_default_home_used: bool,
     },
     /// A `strongroom` command that controls the daemon.
@@ -118,8 +121,8 @@ pub const CONFIG_VARIABLE: &str = "STRONGROOM_CONFIG";
 pub const HOME_VARIABLE: &str = "STRONGROOM_HOME";
 /// The environment variable that names the configuration file of AWS CloudHSM's client.
 pub const CLOUDHSM_VARIABLE: &str = "CLOUDHSM_CONFIG_FILENAME";
-/// The environment variable with the time at which `strongroom run` created its cluster, in the unit of a
-/// file's `Stamp`.
+/// The environment variable with the time at which `strongroom run` created its cluster. The time is in
+/// nanoseconds, so that it can be compared with file timestamps.
 pub const STARTED_VARIABLE: &str = "STRONGROOM_STARTED";
 
 #[cfg(test)]

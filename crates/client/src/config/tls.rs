@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use strongroom_tls::{ClientTls, Pair, TlsError, trust_store};
 
 /// The maximum number of CAs that a client trusts for nodes.
-const MAX_ANCHORS: usize = 64;
+const MAX_TRUSTED_CAS: usize = 64;
 
 /// The loaded certificates for TCP connections. The client reads the files together with the configuration,
 /// because the process may lose access to them later.
@@ -22,7 +22,7 @@ pub struct TlsFiles {
     /// The certificate of the customer's CA, which signed the cluster's certificate. The file may contain
     /// several CAs.
     pub ca: PathBuf,
-    /// The client's own certificate and its private key, for nodes that request a certificate.
+    /// The client's own certificate and its private key, in that order, for nodes that request a certificate.
     pub own: Option<(PathBuf, PathBuf)>,
     /// Whether TLS 1.2 is allowed in addition to TLS 1.3.
     pub tls12: bool,
@@ -37,9 +37,9 @@ impl Tls {
     /// The error names the file.
     pub fn load(files: TlsFiles) -> Result<Self, TlsError> {
         let anchors = trust_store(&files.ca)?;
-        if anchors.len() > MAX_ANCHORS {
+        if anchors.len() > MAX_TRUSTED_CAS {
             let reason = format!(
-                "it has more than {MAX_ANCHORS} certificates, like a system's trust store. A node's host name isn't \
+                "it has more than {MAX_TRUSTED_CAS} certificates, like a system's trust store. A node's host name isn't \
                  checked, so any customer of these CAs could pose as a node: name only the cluster's customerCA.crt"
             );
             return Err(TlsError::Invalid { file: files.ca, reason });
@@ -50,7 +50,8 @@ impl Tls {
             None => None,
         };
 
-        // An unusable certificate at this point is a trust anchor, so the error should name the CA file.
+        // The client's own certificate has been validated already, so an unusable certificate must be one of
+        // the CAs. Name the CA file in the error.
         let client_tls = ClientTls::new(&anchors, identity, files.tls12).map_err(|error| match error {
             TlsError::Unusable(reason) => TlsError::Invalid { file: files.ca.clone(), reason },
             error => error,
@@ -75,6 +76,7 @@ impl fmt::Debug for Tls {
     }
 }
 
+/// Compares only the paths and settings, because the loaded configuration can't be compared.
 impl PartialEq for Tls {
     fn eq(&self, other: &Self) -> bool {
         self.files == other.files

@@ -1,10 +1,10 @@
 //! Combines the quick requests of several callers into one write, when there are more callers than cores.
 //!
-//! The system calls and wake-ups of a request take about as long as a signature, and the requests in a batch
-//! share that cost. The callers on each core form a queue, whose first caller becomes the *leader*. The
-//! leader sends the queued requests together with its own, reads the replies and hands them to the other
-//! callers (the *followers*). It then promotes the first caller that is still waiting, so each leader handles
-//! only one batch.
+//! The system calls and wake-ups of a request take about as long as computing a signature, and the requests
+//! in a batch share that cost. The callers on each core form a queue, whose first caller becomes the
+//! *leader*. The leader sends the queued requests together with its own, reads the replies and hands them to
+//! the other callers (the *followers*). It then promotes the first caller that is still waiting, so each
+//! leader handles only one batch.
 //!
 //! The rest of the client uses only [`RequestBatcher::send`] and the methods of [`Batch`]. An unbatched
 //! request is simply sent with [`Batch::empty`].
@@ -14,13 +14,13 @@
 //! - Batching starts at two concurrent calls per core
 //!   ([`InFlight::should_batch`](super::wait::InFlight::should_batch)). With fewer calls, a caller often
 //!   finds a free core, and waiting for a leader costs more than making its own system calls.
-//! - A batch has a limited number of requests, all of them quick, so that no caller waits
-//!   long for the others.
+//! - A batch has a limited number of requests, all of them quick, so that no caller waits long for the
+//!   others.
 //! - Each core has its own queue, because waking a thread on the same core is several times cheaper than
 //!   waking one on another core.
 //! - A leader yields its core before it collects the queued requests, because the followers of the previous
-//!   batch are about to send their next requests. If the previous batch had no followers,
-//!   the leader doesn't yield.
+//!   batch are about to send their next requests. If the previous batch had no followers, the leader doesn't
+//!   yield.
 //! - If another program repeatedly takes the core during such a yield, batching is suspended for a while. The
 //!   scheduler divides a core among runnable threads, so all followers of one leader together would get only
 //!   a single thread's share.
@@ -46,12 +46,13 @@ const QUEUE_COUNT: usize = 64;
 /// The maximum number of requests in a batch, including the leader's.
 const MAX_REQUESTS: usize = 16;
 /// The maximum total size of the followers' requests in a batch. A single longer request is still allowed.
-const MAX_BYTES: usize = 32 * 1024;
-/// How often a leader yields its core before it collects requests. The threads that were woken together with
-/// the leader may be anywhere in the core's run queue, so a single yield lets only some of
-/// them queue a request.
+const MAX_BATCH_LEN: usize = 32 * 1024;
+/// How many times a leader yields its core before it collects requests. The threads that were woken together
+/// with the leader may be anywhere in the core's run queue, so a single yield lets only some of them queue a
+/// request.
 const YIELD_COUNT: usize = 2;
-/// If the leader's yields take longer than this, another program must have used the core.
+/// If the leader's yields take longer than this, another program must have used the core. Unit tests disable
+/// the limit, so that their results don't depend on the machine's load.
 const MAX_YIELD_TIME: Duration = if cfg!(test) { Duration::MAX } else { Duration::from_micros(500) };
 /// Batching is suspended if two slow yields occur within this many batches. A single slow yield may only mean
 /// that a virtual machine was paused.
@@ -68,7 +69,7 @@ pub(crate) struct RequestBatcher {
     max_yield_time: Duration,
     /// The number of further requests for which batching is suspended.
     unbatched_remaining: AtomicU32,
-    /// The number of further batches in which a slow yield would count as the second one.
+    /// The number of further batches in which a slow yield would suspend batching. See [`SLOW_YIELD_WINDOW`].
     window_remaining: AtomicU32,
 }
 
@@ -95,7 +96,15 @@ struct BatchedRequest {
     pinned_node: Option<NodeId>,
     /// The leader sets this before it wakes the request's caller.
     next_step: Mutex<Option<NextStep>>,
+    /// The set that contains only this request's caller, for waking it.
     waiters: WaiterSet,
+}
+
+/// The role that a caller gets when it joins a queue.
+#[derive(PartialEq, Eq)]
+enum Role {
+    Leader,
+    Follower,
 }
 
 /// What a queued caller does after it has been woken.
@@ -117,7 +126,9 @@ enum Outcome {
 /// The result of [`RequestBatcher::join`].
 #[derive(Debug)]
 enum Joined<'a> {
+    /// The caller is the leader, and must send this batch.
     Leader(Batch<'a>),
+    /// The caller's request already has an outcome.
     Done(Outcome),
 }
 
@@ -131,6 +142,7 @@ pub(crate) struct Batch<'a> {
     core_queue: Option<&'a CoreQueue>,
     /// The requests that have no outcome yet.
     requests: VecDeque<Arc<BatchedRequest>>,
+    /// The outcomes that will be delivered when the batch is dropped.
     outcomes: Vec<(Arc<BatchedRequest>, Outcome)>,
 }
 
@@ -151,6 +163,8 @@ impl RequestBatcher {
     /// If this caller becomes the leader, it runs `send`, which must send the caller's own request and the
     /// batch. A follower instead queues the frame from `encode` and waits for the outcome. A follower also
     /// runs `send`, with an empty batch, if the leader hands its request back.
+    ///
+    /// The result is `None` only if `send` returns `None`.
     pub(crate) fn send(
         &self,
         pinned_node: Option<NodeId>,
@@ -186,16 +200,17 @@ impl RequestBatcher {
         // If the queue already has a leader, wait as a follower. The wait may end with a promotion to leader.
         let core_queue = &self.queues[core % QUEUE_COUNT];
         if !lock(&core_queue.queue).try_lead() {
+            // If encoding fails, send the request alone. That encodes it again, and reports the error.
             let Ok(frame) = encode() else { return Joined::Done(Outcome::SendAlone) };
             let request = Arc::new(BatchedRequest::new(frame, pinned_node, core_queue.waker.new_waiter()));
-            if core_queue.enqueue(&request)
+            if core_queue.enqueue_or_lead(&request) == Role::Follower
                 && let NextStep::Finish(outcome) = request.wait(&core_queue.waker)
             {
                 return Joined::Done(outcome);
             }
         }
 
-        // This caller is the leader.
+        // This caller is the leader. The leadership ends when the batch is dropped.
         let mut batch = Batch::new(Some(core_queue));
         let had_followers = std::mem::take(&mut lock(&core_queue.queue).had_followers);
         if had_followers {
@@ -241,9 +256,10 @@ impl<'a> Batch<'a> {
     }
 
     /// Appends the followers' frames to `out`, numbered consecutively after the leader's `number`. Returns
-    /// the last number used. Requests that are pinned to a node other than `node` are handed
-    /// back to their callers.
+    /// the last number used. Requests that are pinned to a node other than `node` are handed back to their
+    /// callers.
     pub(crate) fn append_frames(&mut self, node: NodeId, mut number: u32, out: &mut Vec<u8>) -> u32 {
+        // Partition the requests only if necessary, because that allocates.
         if !self.requests.iter().all(|request| request.may_go_to(node)) {
             let (kept, misrouted): (VecDeque<_>, VecDeque<_>) =
                 std::mem::take(&mut self.requests).into_iter().partition(|request| request.may_go_to(node));
@@ -282,6 +298,7 @@ impl<'a> Batch<'a> {
         }
     }
 
+    /// Sets the outcome of the first request that has none yet.
     fn finish_next(&mut self, outcome: Outcome) {
         let request = self.requests.pop_front().expect("the caller has checked `is_empty`");
         self.outcomes.push((request, outcome));
@@ -299,8 +316,9 @@ impl<'a> Batch<'a> {
         let mut total_bytes = 0;
         while let Some(next) = queue.waiting.front() {
             total_bytes += next.frame.len();
+            // The leader's own request counts toward `MAX_REQUESTS`.
             let is_full = self.requests.len() + 1 >= MAX_REQUESTS;
-            let is_too_large = total_bytes > MAX_BYTES && !self.requests.is_empty();
+            let is_too_large = total_bytes > MAX_BATCH_LEN && !self.requests.is_empty();
             if is_full || is_too_large {
                 break;
             }
@@ -339,15 +357,15 @@ impl CoreQueue {
         }
     }
 
-    /// Adds a request to the queue. Returns false instead if the leader has finished in the meantime, in
-    /// which case the caller has become the leader.
-    fn enqueue(&self, request: &Arc<BatchedRequest>) -> bool {
+    /// Adds a request to the queue. If the leader has finished in the meantime, makes the caller the new
+    /// leader instead.
+    fn enqueue_or_lead(&self, request: &Arc<BatchedRequest>) -> Role {
         let mut queue = lock(&self.queue);
         if queue.try_lead() {
-            return false;
+            return Role::Leader;
         }
         queue.waiting.push_back(Arc::clone(request));
-        true
+        Role::Follower
     }
 
     /// Ends the current leadership, and returns the waiting request whose caller becomes the next leader.

@@ -2,8 +2,8 @@
 //!
 //! Such a bulk request needs several buffers of its payload's size, in the client and in the node. With more
 //! bulk requests than cores, the threads preempt each other and evict each other's buffers from the CPU
-//! caches. One request per core is enough to keep the cores busy, and leaves fewer
-//! connections with large buffers.
+//! caches. One request per core is enough to keep the cores busy, and leaves fewer connections with large
+//! buffers.
 
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
@@ -12,8 +12,8 @@ use crate::sync::lock;
 
 /// The payload length in bytes from which a request counts as bulk. Shorter payloads fit into the CPU caches.
 pub(crate) const MIN_BULK_LEN: usize = 128 * 1024;
-/// The maximum wait for a permit. The limit is soft, because the other requests may be stuck at an
-/// unresponsive node or delayed by a fault plan.
+/// The maximum wait for a permit. After this time, a request exceeds the limit, because the requests in
+/// flight may be stuck at an unresponsive node or delayed by an injected fault.
 const MAX_QUEUE_WAIT: Duration = Duration::from_millis(20);
 
 /// A semaphore with a soft limit, which counts the bulk requests in flight.
@@ -36,6 +36,7 @@ impl Default for BulkLimiter {
 
 impl BulkLimiter {
     /// Waits until fewer than `cores` bulk requests are in flight, or until [`MAX_QUEUE_WAIT`] has passed.
+    /// Returns a permit in both cases.
     pub(crate) fn acquire(&self, cores: usize) -> BulkPermit<'_> {
         let (mut in_flight, _) = self
             .released

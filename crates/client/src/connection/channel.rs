@@ -1,4 +1,7 @@
 //! The transport of a connection: a plain socket, TLS over a socket, or memory shared with the node.
+//!
+//! A plain socket is normally a Unix socket. In portable mode, which Windows and macOS always use, it's a
+//! *loopback* TCP connection instead.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -17,7 +20,8 @@ use crate::descriptor::Guarded;
 pub(crate) struct Channel {
     stream: Guarded<Stream>,
     tls: Option<Box<Session>>,
-    /// The shared memory's descriptor, from the node's first message until the client maps the memory.
+    /// The file descriptor of the shared memory that the node has offered. It arrives with the node's first
+    /// message, and is kept until the client maps the memory.
     received_fd: Option<File>,
     memory_channel: Option<Guarded<SharedMemoryChannel>>,
 }
@@ -54,8 +58,8 @@ impl Channel {
 
     /// Returns whether the descriptor still refers to this channel's socket.
     ///
-    /// With shared memory, this skips the system call and returns true. Shared memory seldom uses the socket,
-    /// and checks the descriptor each time that it does.
+    /// With shared memory, this skips the system call and returns true. Such a channel seldom uses the
+    /// socket, and checks the descriptor each time that it does.
     pub(crate) fn is_ours(&self) -> bool {
         self.is_shared() || self.stream.is_ours()
     }
@@ -63,10 +67,10 @@ impl Channel {
     /// Cancels the pending requests after a timeout, without closing the connection.
     ///
     /// This shuts down the sending half of a Unix socket. The node then drops the requests that it hasn't
-    /// started, but keeps the client's session objects until the connection is closed. A TCP socket is left
-    /// as it is, because there a shutdown would make the node delete the session objects. A late reply in the
-    /// shared memory is wiped.
-    pub(crate) fn abandon(&self) {
+    /// started, but keeps the client's session objects until the connection is closed. A TCP socket isn't
+    /// shut down, because that would make the node delete the session objects. A late reply in the shared
+    /// memory is wiped.
+    pub(crate) fn cancel_requests(&self) {
         if let Some(memory_channel) = &self.memory_channel {
             memory_channel.abandon();
         }
@@ -75,10 +79,11 @@ impl Channel {
         }
     }
 
-    /// Cancels the pending requests on a loopback TCP connection, as [`Self::abandon`] does on a Unix socket.
-    /// Call this only between two frames.
-    pub(crate) fn send_goodbye(&mut self) {
+    /// Cancels the pending requests on a loopback TCP connection, as [`Self::cancel_requests`] does on a Unix
+    /// socket. Does nothing on other transports. Call this only between two frames.
+    pub(crate) fn send_goodbye_if_loopback(&mut self) {
         if self.stream.transport() == Transport::Loopback && self.stream.is_ours() {
+            // The request has already failed with a timeout, so a write error changes nothing.
             let _ = self.stream.write_all(&GOODBYE);
         }
     }
@@ -95,7 +100,8 @@ impl Channel {
             .received_fd
             .take()
             .and_then(|file| SharedMemoryChannel::open(file).and_then(Guarded::new).ok());
-        self.stream.write_all(&[memory_channel.is_some().into()])?;
+        let is_mapped = memory_channel.is_some();
+        self.stream.write_all(&[u8::from(is_mapped)])?;
 
         self.memory_channel = memory_channel;
         if let Some(memory_channel) = &mut self.memory_channel {
@@ -122,19 +128,20 @@ impl Channel {
         self.tls.is_some()
     }
 
-    /// Returns whether the channel uses TCP, either with TLS or as a loopback connection in portable mode.
+    /// Returns whether the channel uses TCP, either with TLS or as a loopback connection.
     pub(crate) fn is_tcp(&self) -> bool {
         self.stream.transport() != Transport::Unix
     }
 
-    /// Returns whether the node or the application has closed the socket.
+    /// Returns whether the node or the application has closed the socket. Call this only while no reply is
+    /// expected, because a readable socket counts as closed.
     pub(crate) fn is_closed(&self) -> bool {
         !self.stream.is_ours() || self.stream.is_closed_or_readable()
     }
 
     /// Returns whether this is a TCP connection that the node has closed. A write to such a connection
-    /// appears to succeed, but the data is lost. Unix sockets need no such check,
-    /// because there the write fails.
+    /// appears to succeed, but the data is lost. Unix sockets need no such check, because there the write
+    /// fails.
     pub(crate) fn is_tcp_closed(&self) -> bool {
         self.is_tcp() && self.stream.is_closed_or_readable()
     }
@@ -157,7 +164,8 @@ impl Channel {
         }
     }
 
-    /// Reads, and blocks for at most `timeout` whenever no data is available.
+    /// Reads at least one byte, or 0 at the end of the connection. Each wait for data lasts at most
+    /// `timeout`.
     pub(crate) fn read_with_timeout(
         &mut self,
         timeout: Option<Duration>,
@@ -168,6 +176,7 @@ impl Channel {
             return self.stream.read(buffer);
         }
 
+        // A wake-up doesn't guarantee data here. For example, only part of a TLS record may have arrived.
         loop {
             if let Some(read) = self.try_read(buffer)? {
                 return Ok(read);
@@ -180,7 +189,7 @@ impl Channel {
     }
 
     /// Writes two slices one after the other, without copying them into one buffer.
-    pub(crate) fn write_both(&mut self, first: &[u8], second: &[u8]) -> io::Result<()> {
+    pub(crate) fn write_concatenated(&mut self, first: &[u8], second: &[u8]) -> io::Result<()> {
         if let Some(memory_channel) = &mut self.memory_channel {
             return memory_channel.write_both(|| self.stream.if_ours(), first, second);
         }
@@ -191,20 +200,21 @@ impl Channel {
         }
     }
 
-    /// Returns whether the channel has shared memory whose data area can take a payload of `len` bytes.
+    /// Returns whether the channel has shared memory, and a payload of `len` bytes fits into that memory's
+    /// *data area*, the region for long payloads.
     pub(crate) fn fits_data_area(&self, len: usize) -> bool {
         self.memory_channel.as_ref().is_some_and(|memory_channel| len <= memory_channel.max_payload_len())
     }
 
     /// Writes a frame, and passes its payload through the data area. [`Self::fits_data_area`] must be true.
-    pub(crate) fn write_with_data(&mut self, frame: &[u8], data: &[u8]) -> io::Result<()> {
+    pub(crate) fn write_with_payload(&mut self, frame: &[u8], payload: &[u8]) -> io::Result<()> {
         let memory_channel = self.memory_channel.as_mut().ok_or(io::ErrorKind::Unsupported)?;
-        memory_channel.write_with_data(|| self.stream.if_ours(), frame, data)
+        memory_channel.write_with_data(|| self.stream.if_ours(), frame, payload)
     }
 
     /// Takes the payload that came with the last frame through the data area, if there is one. See
     /// [`SharedMemoryChannel::take_data`].
-    pub(crate) fn take_data(&mut self, destination: Option<&Destination<'_>>) -> io::Result<Option<Blob>> {
+    pub(crate) fn take_payload(&mut self, destination: Option<&Destination<'_>>) -> io::Result<Option<Blob>> {
         match &mut self.memory_channel {
             Some(memory_channel) => memory_channel.take_data(destination),
             None => Ok(None),
@@ -217,8 +227,8 @@ impl Channel {
     }
 }
 
-/// With TLS or shared memory, a write reports either all bytes or an error. A node can't read a TLS record
-/// until the record is complete.
+/// With TLS or shared memory, `write` never reports a partial write: it returns the full length or an error.
+/// Part of a TLS record would be of no use, because a node can't read a record until it's complete.
 impl Write for Channel {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if let Some(memory_channel) = &mut self.memory_channel {
@@ -236,8 +246,8 @@ impl Write for Channel {
     }
 }
 
-/// Reads the node's first message before a deadline, and keeps any file descriptor that
-/// comes with the message.
+/// Reads the node's first message before a deadline, and keeps any file descriptor that comes with the
+/// message.
 pub(crate) struct HandshakeReader<'a> {
     channel: &'a mut Channel,
     deadline: Instant,
@@ -259,7 +269,7 @@ impl Read for HandshakeReader<'_> {
     }
 }
 
-/// Converts a failed TLS handshake to an error that tells the user what to correct.
+/// Converts a failed TLS handshake to an error that explains to the user what to correct.
 fn explain_handshake_error(error: HandshakeError) -> io::Error {
     let message = match error {
         HandshakeError::Io(error) => return error,

@@ -55,6 +55,7 @@ impl Address {
                 self.open_directory(path);
                 Ok(stream)
             }
+            // Portable mode avoids Linux-specific features, which the fallback needs.
             Err(error) if strongroom_os::is_portable() => Err(error),
             Err(error) => self.connect_fallback(path, timeout, error),
         }
@@ -68,18 +69,20 @@ impl Address {
         }
 
         match self.connect_in_directory(path, timeout) {
-            // The open directory is unusable too, so the error of the path is the best explanation.
+            // The open directory is unusable too, so the original error is the best explanation. If that was
+            // a denied permission, add a hint.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => match path_error.kind() {
-                io::ErrorKind::PermissionDenied => Err(permission_error()),
+                io::ErrorKind::PermissionDenied => Err(permission_denied_error()),
                 _ => Err(path_error),
             },
-            // The node listens or used to listen in the open directory,
-            // so any other error shows its real state.
+            // The client has reached the node through this directory before, so any other result reflects the
+            // node's real state. For example, `NotFound` means that the node has stopped.
             result => result,
         }
     }
 
-    /// Opens the socket's directory for later fallbacks, unless it's already open.
+    /// Opens the socket's directory for later fallbacks, unless it's already open. Errors are ignored,
+    /// because the connection itself has succeeded.
     fn open_directory(&self, path: &Path) {
         let Some(parent) = path.parent() else { return };
         if self.directory.get().is_none()
@@ -128,7 +131,7 @@ fn connect_tcp(host: &str, port: u16, timeout: Duration) -> io::Result<Stream> {
     Err(last_error)
 }
 
-fn permission_error() -> io::Error {
+fn permission_denied_error() -> io::Error {
     let message = format!(
         "permission denied for user {}: the user needs access to every directory above the socket (chmod o+x) \
          and to the socket itself; if SELinux denies it, connect over TLS instead (docs/reference/platforms.md)",

@@ -26,7 +26,7 @@ pub(crate) enum SendError {
 
 impl SendError {
     /// Returns whether the request may be sent on another connection to the same node. That is worth trying,
-    /// because the node may have restarted since the failed connection was last used.
+    /// because the failed connection may be left over from before a restart of the node.
     pub(crate) fn allows_other_connection(&self) -> bool {
         matches!(self, Self::NotSent(_)) && !self.is_timeout()
     }
@@ -44,7 +44,7 @@ impl SendError {
         matches!(self, Self::NotSent(error) if strongroom_os::socket::is_absent(error))
     }
 
-    /// Returns the error for another request in the same batch as the request that failed.
+    /// Given the error of one request in a batch, returns the error for the batch's other requests.
     pub(crate) fn for_batched_request(&self) -> Self {
         match self {
             Self::NotSent(error) => Self::NotSent(clone_io_error(error)),

@@ -1,5 +1,5 @@
-//! The handshake of a new connection, in which the client sends a [`Hello`] and the node
-//! accepts or rejects it.
+//! The handshake of a new connection, in which the client sends a [`Hello`] and the node accepts or rejects
+//! it.
 
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
@@ -28,7 +28,8 @@ impl Connection {
     ) -> Result<(Self, Welcome), SendError> {
         let channel = dial().map_err(SendError::NotSent)?;
         match Self::handshake(channel, hello, call_timeout) {
-            // Daemons of version 0.2 reject a higher protocol instead of negotiating, so offer them the base.
+            // Daemons of version 0.2 reject a higher protocol instead of negotiating. Connect again, and
+            // offer the base protocol, which every version supports.
             Err(SendError::Disconnected(error))
                 if hello.protocol > BASE_PROTOCOL && error.code == ReturnCode::DEVICE_ERROR =>
             {
@@ -39,8 +40,8 @@ impl Connection {
         }
     }
 
-    /// Checks that the node's protocol supports a request. A node closes the connection when it can't decode
-    /// a request, which could cost the client its session objects.
+    /// Checks that the node's protocol supports a request. An unsupported request must not be sent, because
+    /// the node would close the connection, which could cost the client its session objects.
     pub(crate) fn check_protocol(&self, request: &Request) -> Result<(), Error> {
         if request.protocol() <= self.protocol {
             return Ok(());
@@ -56,6 +57,7 @@ impl Connection {
         Err(Error::new(ReturnCode::FUNCTION_NOT_SUPPORTED, message))
     }
 
+    /// Sends the [`Hello`] and reads the response. Switches to shared memory if the node offers it.
     fn handshake(
         mut channel: Channel,
         hello: &Hello,
@@ -87,7 +89,7 @@ impl Connection {
             node: welcome.node,
             protocol,
             attached_login: NO_LOGIN,
-            core: 0,
+            last_core: 0,
             is_broken: false,
         };
         Ok((connection, welcome))
@@ -120,6 +122,7 @@ fn read_response<'a>(
     deadline: Instant,
 ) -> io::Result<&'a [u8]> {
     match frames.next(&mut channel.handshake_reader(deadline), limits::MAX_FRAME) {
+        // The node has closed the connection, or has announced that with an empty frame.
         Ok(None | Some([])) => Err(closed_early_error()),
         Ok(Some(body)) => Ok(body),
         Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(io::Error::new(

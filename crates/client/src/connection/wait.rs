@@ -1,17 +1,19 @@
 //! Decides how a caller waits for a reply: by spinning first, or by sleeping immediately.
 //!
 //! If a core goes idle while the node signs, waking the core takes longer than the signature itself,
-//! especially on a virtual machine. A lone caller therefore polls its connection for up to `spin_us` before
-//! it sleeps. Spinning pays off only under three conditions:
+//! especially on a virtual machine. A caller therefore *spins*: it polls its connection for up to `spin_us`
+//! microseconds before it sleeps. Spinning pays off only under three conditions:
 //!
 //! - The client has no other request in flight. With two requests, the cores stay awake anyway, and spinning
 //!   would take CPU time from the node.
-//! - There is a second core, and no other thread needs this one. The caller yields periodically, and stops
-//!   spinning if another thread takes the core. If that happens to many calls, later calls skip spinning too.
-//!   Gaps without a context switch, such as those that a hypervisor causes, don't count.
-//! - The reply arrives within `spin_us`. The client learns this for each kind of request. After a timeout,
-//!   the next request of that kind skips spinning, then the next two, four and so on, up to [`MAX_SKIPPED`].
-//!   One success resets this backoff. In effect, the client doesn't spin for slow operations such as RSA.
+//! - There is a second core, and no other thread needs this one. The caller yields periodically, and measures
+//!   the *gap* between two polls. If a long gap shows that another thread took the core, the caller stops
+//!   spinning. If that happens to many calls, later calls skip spinning too. Gaps without a context switch,
+//!   such as those that a hypervisor causes, don't count.
+//! - The reply arrives within `spin_us`. The client learns this for each kind of request. After a spin that
+//!   times out, the next request of that kind skips spinning. Each further timeout doubles the number of
+//!   skipped requests, up to [`MAX_SKIPPED`], and one success resets it. In effect, the client doesn't spin
+//!   for slow operations such as RSA.
 //!
 //! The node's busy-waiting (`crates/daemon-listener/src/busy_wait.rs`) is separate code, because it has
 //! different inputs: the node sees the requests of all clients, and doesn't know whether another request will
@@ -31,19 +33,19 @@ use crate::sync::CachePadded;
 const HISTORY_COUNT: usize = 64;
 /// The maximum number of requests of one kind that skip spinning after a timeout.
 const MAX_SKIPPED: u32 = 256;
-/// A longer gap between two polls suggests that another thread needed the core. Sleeping is then better than
-/// spinning: a thread that yields may wait a full time slice for the core,
-/// but a sleeping thread is woken at once.
+/// A gap longer than this suggests that another thread needed the core. Sleeping is then better than
+/// spinning: a thread that yields may wait a full time slice for the core, but a sleeping thread is woken at
+/// once.
 const GAP_THRESHOLD: Duration = Duration::from_micros(3);
-/// A longer gap between two polls means that another program ran for a full time slice.
+/// A gap longer than this means that another program ran for a full time slice.
 const TIME_SLICE: Duration = Duration::from_micros(500);
 /// The amount that a short gap adds to the contention score. Each spinning request subtracts 1, so the score
 /// grows if more than a quarter of the requests have a gap.
 const GAP_SCORE: u32 = 4;
 /// The contention score at which the core counts as contended.
 const MAX_SCORE: u32 = 16;
-/// The number of requests of one kind that skip spinning once the core counts as contended. A success doesn't
-/// reset this count, because with more clients than cores, some spins succeed at the expense of the others.
+/// The number of requests of one kind that skip spinning once the core counts as contended. A successful spin
+/// doesn't reset this count, because with more clients than cores, some spins succeed at the others' expense.
 const SKIPPED_AFTER_GAPS: u32 = 64;
 /// The number of requests of one kind that skip spinning if a full time slice is lost soon after other gaps.
 /// It's large, because one time slice lasts as long as hundreds of requests.
@@ -64,6 +66,7 @@ pub(crate) struct WaitStrategy {
     time_slice: Duration,
     /// Always [`spin::was_preempted`], except in tests.
     was_preempted: fn() -> bool,
+    /// The number of this client's requests that are in flight.
     in_flight: CachePadded<AtomicUsize>,
     /// The cached number of cores, or 0 before the first use.
     cores: AtomicUsize,
@@ -76,9 +79,9 @@ pub(crate) struct WaitStrategy {
 struct SpinHistory {
     /// The number of further requests that skip spinning.
     skip: AtomicU32,
-    /// The value that `skip` gets after the next timeout.
+    /// The value that `skip` gets after the next timeout. It doubles with each timeout.
     penalty: AtomicU32,
-    /// The contention score from recent gaps, up to [`MAX_SCORE`].
+    /// The contention score, up to [`MAX_SCORE`]. It grows when other threads take the core during a spin.
     score: AtomicU32,
 }
 
@@ -142,16 +145,17 @@ impl InFlight<'_> {
         let strategy = self.strategy;
         let properties = request.properties();
         let timeout =
-            strategy.timeout.map(|timeout| timeout.saturating_mul(properties.work.time_limit_factor()));
+            strategy.timeout.map(|timeout| timeout.saturating_mul(properties.work.timeout_factor()));
 
-        // The node needs a second core to work on while this caller spins.
+        // Spinning needs a second core, on which the node can work in the meantime.
         let history = &strategy.histories[history_index(&properties)];
         let should_spin = self.others == 0
             && !strategy.spin_budget.is_zero()
-            && history.should_spin()
+            && history.try_start_spin()
             && strategy.cores() > 1;
 
-        SpinningReader { channel, strategy, timeout, spin: should_spin.then_some(history) }
+        let spin = if should_spin { Some(history) } else { None };
+        SpinningReader { channel, strategy, timeout, spin }
     }
 
     /// Selects how the caller and the node sleep if they share memory. [`WakePolicy`] explains the choice.
@@ -180,8 +184,9 @@ impl SpinHistory {
         Self { skip: AtomicU32::new(0), penalty: AtomicU32::new(1), score: AtomicU32::new(0) }
     }
 
-    /// Returns whether the next request should spin, and counts that request.
-    fn should_spin(&self) -> bool {
+    /// Returns whether the next request may spin. This uses up one skip if any are left, and otherwise lowers
+    /// the contention score.
+    fn try_start_spin(&self) -> bool {
         if count_down(&self.skip) {
             return false;
         }
@@ -192,6 +197,7 @@ impl SpinHistory {
 
     /// Records that a reply arrived while the caller was spinning.
     fn record_success(&self) {
+        // Avoid a redundant write, which would take the cache line away from other cores.
         if self.penalty.load(Ordering::Relaxed) != 1 {
             self.penalty.store(1, Ordering::Relaxed);
         }
@@ -203,6 +209,7 @@ impl SpinHistory {
         let score = if is_full_time_slice { MAX_SCORE } else { (previous_score + GAP_SCORE).min(MAX_SCORE) };
         self.score.store(score, Ordering::Relaxed);
 
+        // A lost time slice causes the long backoff only if there were other gaps shortly before it.
         if is_full_time_slice && previous_score > GAP_SCORE {
             self.skip.store(SKIPPED_AFTER_SLICES, Ordering::Relaxed);
         } else if score == MAX_SCORE {
@@ -229,6 +236,7 @@ impl SpinningReader<'_> {
                 history.record_success();
                 return Ok(Some(read));
             }
+            // Stop spinning if another request has started, because the cores then stay awake anyway.
             if strategy.in_flight.0.load(Ordering::Relaxed) > 1 {
                 return Ok(None);
             }
@@ -236,9 +244,11 @@ impl SpinningReader<'_> {
             let gap = spinner.pause();
             if gap > strategy.gap_threshold {
                 if (strategy.was_preempted)() {
-                    history.record_gap(gap > strategy.time_slice);
+                    let is_full_time_slice = gap > strategy.time_slice;
+                    history.record_gap(is_full_time_slice);
                     return Ok(None);
                 }
+                // No other thread ran, so keep spinning. Exclude the time for this check from the next gap.
                 spinner.resume();
             }
 
@@ -262,7 +272,7 @@ impl Read for SpinningReader<'_> {
 }
 
 /// Decrements a counter unless it's 0, and returns whether it was above 0. The update isn't atomic, so
-/// concurrent decrements may get lost.
+/// concurrent decrements may get lost. That is acceptable for counters that affect only performance.
 pub(crate) fn count_down(counter: &AtomicU32) -> bool {
     let remaining = counter.load(Ordering::Relaxed);
     if remaining > 0 {
@@ -274,10 +284,12 @@ pub(crate) fn count_down(counter: &AtomicU32) -> bool {
 /// Hashes a request's kind of work and mechanism, which together determine its duration, to an index below
 /// [`HISTORY_COUNT`].
 fn history_index(properties: &Properties<'_>) -> usize {
+    // The kind of work goes into the top byte, away from the mechanism's number.
     let mechanism = properties.mechanism.map_or(0, |mechanism| mechanism.0);
     let key = mechanism ^ ((properties.work as u64) << 56);
 
-    // Fibonacci hashing spreads consecutive mechanism numbers over different entries.
+    // Fibonacci hashing (multiplying by 2^64 divided by the golden ratio, and taking the top bits) spreads
+    // consecutive mechanism numbers over different entries.
     let hash = key.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (hash >> (u64::BITS - HISTORY_COUNT.ilog2())) as usize
 }

@@ -12,10 +12,11 @@ use super::{Attempt, CallError, CryptoUser, FoundKey};
 use crate::{Call, Route, Search, SendOptions};
 
 /// The number of trusted keys after which a lookup stops fetching more candidates. It's also the page size.
+/// `trust.rs` defines which keys are trusted.
 const MAX_CANDIDATES: usize = 16;
 
-/// Identifies a token key by its attributes. Unlike a handle, a query stays valid when
-/// the cluster is restored.
+/// Identifies a token (persistent) key by its attributes. Unlike a handle, a query stays valid when the
+/// cluster is restored from a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KeyQuery {
     /// The attributes that the key must have.
@@ -29,7 +30,8 @@ pub struct KeyQuery {
 }
 
 impl CryptoUser {
-    /// Sends a request. If `call` is given, fault plans and recordings see the request as that PKCS#11 call.
+    /// Sends a request. If `call` is given, the daemon treats the request as that PKCS#11 call when it
+    /// injects faults and records calls.
     pub fn send(
         &self,
         call: Option<Call<'_>>,
@@ -82,6 +84,7 @@ impl CryptoUser {
         self.run_operation("C_Decrypt", key, mechanism, data, Request::Decrypt)
     }
 
+    /// Runs a single-part operation as the PKCS#11 call `function`, and returns its output.
     fn run_operation(
         &self,
         function: &str,
@@ -120,8 +123,8 @@ impl CryptoUser {
         self.with_login(|attempt| attempt.handle(key))
     }
 
-    /// Returns the token and session objects that match a template, and that the user owns or has been given
-    /// access to.
+    /// Returns the token and session objects that match a template, and that the user owns or that are shared
+    /// with the user.
     pub fn find_all(&self, template: &Attributes) -> Result<Vec<ObjectInfo>, CallError> {
         self.with_login(|attempt| {
             let found = self
@@ -164,8 +167,8 @@ impl CryptoUser {
 }
 
 impl Attempt<'_> {
-    /// Sends a request that uses `handle`, the current handle of `key`.
-    /// Destroying the key evicts it from the cache.
+    /// Sends a request that uses `handle`, the current handle of `key`. If the request destroys the key, this
+    /// also evicts the key from the cache.
     fn send_for_key(
         &self,
         call: Option<Call<'_>>,
@@ -181,6 +184,7 @@ impl Attempt<'_> {
         self.send(call, request, options_for_object(handle))
     }
 
+    /// Returns the cached handle of a key, or searches for the key if the cache has no current handle.
     fn handle(&self, key: &KeyQuery) -> Result<Handle, CallError> {
         let cached = self.user.key_cache.read().unwrap_or_else(PoisonError::into_inner).get(key).copied();
         match cached {
@@ -191,25 +195,26 @@ impl Attempt<'_> {
 
     /// Returns whether a cached search result can still be used.
     fn is_current(&self, key: &KeyQuery, cached: FoundKey) -> bool {
-        if cached.login != self.login {
+        if cached.login_number != self.login_number {
             return false;
         }
 
-        // A user can move a label to another key. The other identifiers always refer to
-        // the same key material.
+        // A user can move a label to another key, so a result for a label expires with any change in the
+        // cluster. The other identifiers always refer to the same key material.
         key.identifier != KeyIdentifier::Label || cached.revision == self.user.client.recent_revision()
     }
 
     /// Searches the cluster for the best match of a query, and updates the cache.
     fn find(&self, key: &KeyQuery) -> Result<ObjectInfo, CallError> {
+        // Read the revision first, so that a change during the search invalidates the cached result.
         let revision = self.user.client.revision();
         let candidates = self.candidates(key)?;
         if key.identifier == KeyIdentifier::Label && candidates.len() > 1 {
             return Err(CallError::AmbiguousKey);
         }
 
-        // `max_by_key` returns the last of several equal maxima, so reversing the list makes
-        // the oldest key win.
+        // Among equally good keys, the one with the lowest handle wins. `max_by_key` returns the last of
+        // several equal maxima, so reverse the list, which is sorted by handle.
         let best = candidates.into_iter().rev().max_by_key(|object| {
             let allows_usage = key.usage.is_some_and(|usage| object.usage.allows(usage));
             let has_preferred_handle = key.handle == Some(object.handle);
@@ -221,7 +226,9 @@ impl Attempt<'_> {
             cache.remove(key);
             return Err(CallError::NoKey);
         };
-        cache.insert(key.clone(), FoundKey { handle: best.handle, login: self.login, revision });
+
+        let found = FoundKey { handle: best.handle, login_number: self.login_number, revision };
+        cache.insert(key.clone(), found);
         Ok(best)
     }
 
@@ -230,7 +237,7 @@ impl Attempt<'_> {
     fn candidates(&self, key: &KeyQuery) -> Result<Vec<ObjectInfo>, CallError> {
         let mut candidates = Vec::new();
         let mut after = None;
-        // Fault plans and recordings see the whole search as one call, so only the first page carries it.
+        // The daemon must see the whole search as one call, so only the first page's request carries `call`.
         let mut call = Some(Call::of("C_FindObjects"));
 
         loop {
@@ -243,6 +250,7 @@ impl Attempt<'_> {
             let last = page.objects.last().map(|object| object.handle);
             candidates.extend(self.trusted_for(key.identifier, page.objects)?);
 
+            // Stop if the cursor doesn't advance, so that a faulty node can't cause an endless loop.
             let has_advanced = last > after;
             if !page.more || !has_advanced || candidates.len() >= MAX_CANDIDATES {
                 return Ok(candidates);

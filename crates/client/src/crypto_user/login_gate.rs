@@ -1,8 +1,8 @@
 //! Keeps a program from locking out its own user with repeated wrong passwords.
 //!
-//! After a password change, every worker of a server loses its login and would try the old password. All
-//! threads and processes that share a gate therefore log in one at a time, and none of them tries a password
-//! that the cluster has already rejected.
+//! After a password change, every worker of a server loses its login and would try the old password. The
+//! workers therefore share a *gate*, which lets one thread or process log in at a time. Once the cluster has
+//! rejected the password, the gate closes, and no other worker tries that password.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -13,17 +13,19 @@ use strongroom_model::{Error, Result, ReturnCode};
 const FREE: u64 = 0;
 /// The state of a gate whose password the cluster has rejected.
 const REJECTED: u64 = u64::MAX;
-/// The number of seconds after which an attempt stops blocking others,
-/// because its process may have been killed.
+/// The number of seconds after which an attempt stops blocking others. Without this limit, a process that is
+/// killed during its attempt would block the gate forever.
 const ATTEMPT_TIMEOUT_SECS: u64 = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A lock around login attempts, in a single atomic word that processes can share.
 ///
-/// The word is [`FREE`], [`REJECTED`], or the deadline of the running attempt in seconds of
-/// the monotonic clock.
+/// The word is [`FREE`], [`REJECTED`], or the deadline of the running attempt in seconds of the monotonic
+/// clock.
 pub(super) enum LoginGate {
+    /// A gate for the threads of one process.
     Private(AtomicU64),
+    /// A gate in memory that several processes share.
     Shared(&'static AtomicU64),
 }
 
@@ -39,11 +41,12 @@ impl LoginGate {
 
     /// Allows attempts again, after the program has obtained a new password.
     pub(super) fn clear_rejection(&self) {
+        // Change only `REJECTED`, so that a running attempt keeps the gate.
         let _ = self.word().compare_exchange(REJECTED, FREE, Ordering::AcqRel, Ordering::Relaxed);
     }
 
-    /// Waits for other attempts to finish, and then runs `log_in` unless the cluster has
-    /// rejected the password.
+    /// Waits for other attempts to finish, and then runs `log_in` unless the cluster has rejected the
+    /// password.
     ///
     /// Only `CKR_PIN_INCORRECT` closes the gate. After `CKR_PIN_LOCKED`, another attempt does no harm, and
     /// succeeds once an officer has unlocked the user.
@@ -54,14 +57,15 @@ impl LoginGate {
         if result.as_ref().is_err_and(|error| error.code == ReturnCode::PIN_INCORRECT) {
             self.word().store(REJECTED, Ordering::Release);
         } else {
-            // If this attempt has overrun its deadline, another attempt may own the gate by now.
+            // Free the gate only if it still has this attempt's deadline. If this attempt has overrun the
+            // deadline, another attempt may own the gate by now.
             let _ = self.word().compare_exchange(deadline, FREE, Ordering::AcqRel, Ordering::Relaxed);
         }
         result
     }
 
-    /// Waits until the gate is free or its current attempt has expired.
-    /// Returns the deadline of the new attempt.
+    /// Waits until the gate is free or its current attempt has expired, and then takes the gate. Returns the
+    /// deadline of the new attempt.
     fn acquire(&self) -> Result<u64> {
         loop {
             let now = strongroom_os::application::monotonic_seconds();

@@ -1,5 +1,5 @@
-//! [`CryptoUser`], a client that stays logged in as one crypto user. The libraries for OpenSSL and Java and
-//! the AWS APIs use it.
+//! [`CryptoUser`], a client that stays logged in as one *crypto user* (the role that owns and uses keys). The
+//! libraries for OpenSSL and Java use it, and so do the AWS APIs.
 //!
 //! The PKCS#11 module doesn't use it, because there the application controls the login, and the module must
 //! not keep the PIN.
@@ -19,6 +19,7 @@ use strongroom_wire::{Login, Request, Response, UnexpectedResponse};
 pub use self::calls::KeyQuery;
 use self::login_gate::LoginGate;
 pub use self::trust::KeyIdentifier;
+use crate::send::NO_SESSION;
 use crate::sync::lock;
 use crate::{Call, Client, Failure, SendOptions, begin_call};
 
@@ -32,8 +33,8 @@ pub struct CryptoUser {
     /// The credentials for the next login. A thread holds this lock while it logs in or out.
     credentials: Mutex<Option<Login>>,
     gate: LoginGate,
-    /// The sequence number of the last login attempt.
-    last_login: AtomicU64,
+    /// The number of the last login attempt. Each attempt gets the next number.
+    last_login_number: AtomicU64,
     key_cache: RwLock<HashMap<KeyQuery, FoundKey>>,
 }
 
@@ -43,23 +44,23 @@ struct FoundKey {
     handle: Handle,
     /// The number of the login under which the key was found. A later login may reach a restored cluster,
     /// where the same handle refers to a different key.
-    login: u64,
-    /// The cluster's revision before the search.
+    login_number: u64,
+    /// The cluster's revision (its change counter) before the search.
     revision: u64,
 }
 
 /// The options of a [`CryptoUser`].
 #[derive(Clone, Debug, Default)]
 pub struct UserOptions {
-    /// Whether fault plans, recordings and the list of failed calls see the user's
-    /// operations as PKCS#11 calls.
+    /// Whether the daemon sees the user's operations as PKCS#11 calls. If so, it can inject faults into them,
+    /// record them, and list those that fail.
     pub notifies_daemon: bool,
     /// The serial number that the cluster must have for a login. A caller that stores handles needs this
     /// check, because in another cluster those handles refer to different keys. A caller that finds its keys
     /// by [`KeyQuery`] doesn't need it.
     pub cluster_serial: Option<String>,
-    /// A zero-initialized word in memory that forked children share. With it, all those processes log in one
-    /// at a time, and none retries a password that the cluster has rejected for another process.
+    /// A zero-initialized word in memory that forked children share. With it, the processes log in one at a
+    /// time, and none of them retries a password that the cluster has rejected for another process.
     pub shared_gate: Option<&'static AtomicU64>,
 }
 
@@ -83,8 +84,9 @@ pub enum CallError {
 /// One attempt at a call, under one login.
 struct Attempt<'a> {
     user: &'a CryptoUser,
-    login: u64,
-    /// Whether a request may have changed the cluster. If so, a second attempt could create a duplicate key.
+    login_number: u64,
+    /// Whether a request may have changed the cluster. If so, the call must not be attempted again, because
+    /// that could create a duplicate key.
     has_side_effects: Cell<bool>,
 }
 
@@ -97,21 +99,21 @@ impl CryptoUser {
             credentials: Mutex::new(credentials),
             gate: LoginGate::new(options.shared_gate),
             options,
-            last_login: AtomicU64::new(0),
+            last_login_number: AtomicU64::new(0),
             key_cache: RwLock::default(),
         }
     }
 
     /// Creates the user for a forked child. Call this in the child.
     ///
-    /// This never waits for a lock, because the thread that held the lock doesn't exist in the child. For the
-    /// same reason, the caller must supply the credentials again.
+    /// This never waits for a lock, because the thread that held the lock doesn't exist in the child. The
+    /// stored credentials are behind a lock, so the caller must supply them again.
     pub fn fork_child(&self, credentials: Login) -> Self {
-        let last_login = self.last_login.load(Ordering::Acquire);
+        let last_login_number = self.last_login_number.load(Ordering::Acquire);
         let key_cache = self.key_cache.try_read().map(|cache| cache.clone()).unwrap_or_default();
 
         Self {
-            last_login: AtomicU64::new(last_login),
+            last_login_number: AtomicU64::new(last_login_number),
             key_cache: RwLock::new(key_cache),
             ..Self::new(self.client.fork_child(), Some(credentials), self.options.clone())
         }
@@ -131,7 +133,7 @@ impl CryptoUser {
     pub fn log_in(&self, login: Login) -> Result<(), CallError> {
         let mut credentials = self.lock_credentials();
         self.check_cluster()?;
-        if self.current_login().is_some() {
+        if self.current_login_number().is_some() {
             return Err(CallError::Login(ReturnCode::USER_ALREADY_LOGGED_IN.into()));
         }
 
@@ -159,6 +161,7 @@ impl CryptoUser {
     /// plan injects an error.
     pub fn log_out(&self) -> Result<(), CallError> {
         let mut credentials = self.lock_credentials();
+        // The credentials themselves aren't needed, but logging out without usable ones is an error.
         self.usable_credentials(&credentials)?;
 
         self.with_reporting(|| {
@@ -167,7 +170,8 @@ impl CryptoUser {
                 self.client.close_sessions();
                 // The logout fails only if the login has already ended, which is just as good.
                 let _ = self.client.logout();
-                Ok((None, ()))
+                let responding_node = None;
+                Ok((responding_node, ()))
             })
             .map_err(CallError::Request)
         })
@@ -184,7 +188,7 @@ impl CryptoUser {
         let login = self.usable_credentials(&credentials)?.clone();
 
         self.with_reporting(|| {
-            self.client.set_pin(0, login.clone(), new.clone()).map_err(CallError::Request)
+            self.client.set_pin(NO_SESSION, login.clone(), new.clone()).map_err(CallError::Request)
         })?;
         *credentials = Some(Login { password: new, ..login });
         Ok(())
@@ -212,22 +216,23 @@ impl CryptoUser {
         self.with_reporting(|| {
             let attempt = self.start_attempt()?;
             let result = work(&attempt);
-            if attempt.has_side_effects.get() || self.current_login() == Some(attempt.login) {
+            if attempt.has_side_effects.get() || self.current_login_number() == Some(attempt.login_number) {
                 return result;
             }
 
+            // Clear the first attempt's failure, so that it isn't reported for the second attempt.
             begin_call();
             work(&self.start_attempt()?)
         })
     }
 
     fn start_attempt(&self) -> Result<Attempt<'_>, CallError> {
-        let login = self.require_login()?;
-        Ok(Attempt { user: self, login, has_side_effects: Cell::new(false) })
+        let login_number = self.require_login()?;
+        Ok(Attempt { user: self, login_number, has_side_effects: Cell::new(false) })
     }
 
-    /// Runs one call of the application, including its retries, and reports the call to the
-    /// daemon if it fails.
+    /// Runs one call of the application, including its retries, and reports the call to the daemon if it
+    /// fails.
     fn with_reporting<T>(&self, call: impl FnOnce() -> Result<T, CallError>) -> Result<T, CallError> {
         begin_call();
         let result = call();
@@ -255,7 +260,8 @@ impl CryptoUser {
             CallError::Login(error) | CallError::Search(error) | CallError::Request(error) => {
                 self.client.report_failure(failure, error);
             }
-            // A request failed because its key is gone, and the search for a replacement found none.
+            // A request failed because its key is gone, and the search for a replacement found none. Report
+            // the code of that request.
             _ => self.client.report_failure(failure, &failure.code.into()),
         }
     }
@@ -264,14 +270,14 @@ impl CryptoUser {
     fn require_login(&self) -> Result<u64, CallError> {
         // A forked child starts with its parent's login. Renewing it reveals whether that login has ended.
         self.client.renew_if_due();
-        if let Some(login) = self.current_login() {
-            return Ok(login);
+        if let Some(number) = self.current_login_number() {
+            return Ok(number);
         }
 
         // Check again under the lock, because another thread may have logged in while this one waited.
         let credentials = self.lock_credentials();
-        if let Some(login) = self.current_login() {
-            return Ok(login);
+        if let Some(number) = self.current_login_number() {
+            return Ok(number);
         }
 
         let login = self.usable_credentials(&credentials)?;
@@ -280,13 +286,14 @@ impl CryptoUser {
     }
 
     /// Returns the number of the current login, or `None` if the client isn't logged in.
-    fn current_login(&self) -> Option<u64> {
-        self.client.identity().map(|_| self.last_login.load(Ordering::Acquire))
+    fn current_login_number(&self) -> Option<u64> {
+        self.client.identity().map(|_| self.last_login_number.load(Ordering::Acquire))
     }
 
-    /// Runs `log_in` as a `C_Login` call, and returns the number of the new login.
+    /// Runs `log_in` as a `C_Login` call, and returns the number of the new login. `log_in` receives the
+    /// session ID to use.
     fn send_login(&self, log_in: impl FnOnce(u64) -> Result<()>) -> Result<u64, CallError> {
-        let number = self.last_login.fetch_add(1, Ordering::AcqRel) + 1;
+        let number = self.last_login_number.fetch_add(1, Ordering::AcqRel) + 1;
         self.run_as_call(Call::of("C_Login"), |session| log_in(session).map(|()| (None, number)))
             .map_err(CallError::Login)
     }
@@ -305,18 +312,18 @@ impl CryptoUser {
         lock(&self.credentials)
     }
 
-    /// Runs `work` through [`Client::watched`] if fault plans and recordings should see this user's calls,
-    /// and directly otherwise.
+    /// Runs `work` through [`Client::run_watched`] if [`UserOptions::notifies_daemon`] is set, and directly
+    /// otherwise.
     fn run_as_call<T>(
         &self,
         call: Call<'_>,
         work: impl FnOnce(u64) -> Result<(Option<NodeId>, T)>,
     ) -> Result<T> {
         if self.options.notifies_daemon {
-            return self.client.watched(call, work);
+            return self.client.run_watched(call, work);
         }
 
-        let (_, value) = work(0)?;
+        let (_, value) = work(NO_SESSION)?;
         Ok(value)
     }
 }

@@ -1,8 +1,8 @@
 //! Filters search results down to the objects that the user can trust.
 //!
-//! A matching label proves nothing about a key's origin. Except with the `cloudhsm` profile, any client can
-//! create a public object with any label, even without a login. In addition, any user can share a key with
-//! any other user.
+//! A matching label proves nothing about a key's origin. Any client can create a public object with any
+//! label, even without a login (unless the cluster has the `cloudhsm` profile). In addition, any user can
+//! share a key with any other user.
 
 use strongroom_model::{Handle, ObjectInfo, UserName};
 use strongroom_wire::{Ownership, Request};
@@ -20,8 +20,8 @@ pub enum KeyIdentifier {
     /// An ID that the caller has assigned to one key. Only the user's own keys are trusted, and several
     /// matches are treated as copies of that key.
     Id,
-    /// The public key. Keys that are shared with the user are trusted too,
-    /// and several matches are treated as copies.
+    /// The public key. The user's own keys and those that are shared with the user are trusted, and several
+    /// matches are treated as copies.
     PublicKey,
 }
 
@@ -33,31 +33,34 @@ impl Attempt<'_> {
         found: Vec<ObjectInfo>,
     ) -> Result<Vec<ObjectInfo>, CallError> {
         match identifier {
-            KeyIdentifier::Label | KeyIdentifier::Id => self.filter(found, |object| !object.token, is_owner),
+            KeyIdentifier::Label | KeyIdentifier::Id => {
+                self.retain_trusted(found, is_session_object, is_owner)
+            }
             KeyIdentifier::PublicKey => self.own_or_shared(found),
         }
     }
 
     /// Returns the objects in `found` that the user owns, or that are shared with the user.
     pub(super) fn own_or_shared(&self, found: Vec<ObjectInfo>) -> Result<Vec<ObjectInfo>, CallError> {
-        // Session objects need no ownership check, because a search finds only those of this process. Private
-        // objects need none either: the only ones that a search finds without ownership or sharing are public
-        // keys with the `cloudhsm` profile, which CloudHSM shares with all users.
-        self.filter(
+        // Private objects need no ownership check, because a search finds them only for users who own them or
+        // with whom they are shared. The exception is public keys with the `cloudhsm` profile, but CloudHSM
+        // shares those with all users.
+        self.retain_trusted(
             found,
-            |object| !object.token || object.private,
+            |object| is_session_object(object) || object.private,
             |ownership, user| is_owner(ownership, user) || ownership.acl.share_with.contains(user),
         )
     }
 
     /// Keeps the objects for which `is_implicitly_trusted` is true. For every other object, fetches its
     /// ownership from a node, and keeps the object if `is_trusted_ownership` accepts that.
-    fn filter(
+    fn retain_trusted(
         &self,
         found: Vec<ObjectInfo>,
         is_implicitly_trusted: impl Fn(&ObjectInfo) -> bool,
         is_trusted_ownership: impl Fn(&Ownership, &UserName) -> bool,
     ) -> Result<Vec<ObjectInfo>, CallError> {
+        // Return early if possible, because getting the user's name may take a request.
         if found.iter().all(&is_implicitly_trusted) {
             return Ok(found);
         }
@@ -99,6 +102,12 @@ impl Attempt<'_> {
             response => Ok(Some(response.map_err(CallError::Search)?.into_ownership()?)),
         }
     }
+}
+
+/// Returns whether an object is a session object. Such an object needs no ownership check, because a search
+/// finds only the session objects of this process.
+fn is_session_object(object: &ObjectInfo) -> bool {
+    !object.token
 }
 
 fn is_owner(ownership: &Ownership, user: &UserName) -> bool {

@@ -1,7 +1,7 @@
 //! Translates the addresses that a cluster advertises into addresses that this client can reach.
 //!
 //! A daemon in a container knows neither its external address, nor where clients have mounted the volume with
-//! its sockets.
+//! its sockets. The client infers both from the configured addresses through which it has found nodes.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use strongroom_wire::Member;
 use crate::config::Endpoint;
 use crate::nodes::node_pool::NodePool;
 
-/// The translation for one daemon, inferred from the configured nodes that the client has identified.
+/// The rules for translating the addresses of one daemon's nodes.
 #[derive(Debug, Default)]
 pub(super) struct AddressTranslator<'a> {
     /// The host that replaces an unspecified address such as 0.0.0.0.
@@ -22,6 +22,8 @@ pub(super) struct AddressTranslator<'a> {
 }
 
 impl<'a> AddressTranslator<'a> {
+    /// Infers the rules from the configured nodes whose IDs are known. The first suitable node of each
+    /// transport determines the rule for that transport.
     pub(super) fn new(node_pools: &'a [Arc<NodePool>], members: &[Member]) -> Self {
         let advertised_directory = members.iter().find_map(|member| Path::new(&member.socket).parent());
 
@@ -42,7 +44,8 @@ impl<'a> AddressTranslator<'a> {
         translator
     }
 
-    /// Returns a member's Unix socket. Only members on the machine of the reporting node have one.
+    /// Returns a member's Unix socket. A member has one only if it runs on the same machine as the node that
+    /// sent the list of members.
     pub(super) fn socket(&self, member: &Member) -> Option<Endpoint> {
         let file_name = Path::new(&member.socket).file_name()?;
         let path = match self.socket_directory {
@@ -71,11 +74,11 @@ impl<'a> AddressTranslator<'a> {
     }
 }
 
-/// Returns whether `directory` appears to be the daemon's `advertised` socket directory,
-/// mounted at another path.
+/// Returns whether `directory` appears to be the daemon's `advertised` socket directory, mounted at another
+/// path.
 ///
-/// The directory names must match. If only a single socket was mounted or linked, the sockets of the other
-/// nodes aren't next to it.
+/// The directory names must match. A different name suggests that only a single socket was mounted or linked,
+/// in which case the sockets of the other nodes aren't in `directory`.
 fn is_mount_of(directory: &Path, advertised: &Path) -> bool {
     advertised.file_name() == directory.file_name() && !advertised.exists()
 }

@@ -20,35 +20,39 @@ use crate::sync::lock;
 const INITIAL_BACKOFF_MS: u64 = 100;
 /// The maximum time for which the client avoids a failed node, in milliseconds.
 const MAX_BACKOFF_MS: u64 = 10_000;
-/// The number of earlier failures at which the next failure gets the maximum backoff.
+/// The number of earlier failures at which the next failure gets the maximum backoff, because doubling
+/// [`INITIAL_BACKOFF_MS`] this many times exceeds [`MAX_BACKOFF_MS`].
 const FAILURES_FOR_MAX_BACKOFF: u32 = 7;
-/// A refused connection that takes at least this many milliseconds costs about as much as a timeout. Windows
-/// reports a closed port on another machine only after it has retransmitted its SYN for a second or two.
+/// A refused connection that takes at least this many milliseconds is treated like a timeout, because it
+/// costs about as much. Windows reports a closed port on another machine only after it has retransmitted its
+/// SYN for a second or two.
 const SLOW_REFUSAL_MS: u64 = 900;
 /// The maximum number of idle connections, so that a burst of requests doesn't permanently use up the
 /// process's file descriptors.
-const MAX_IDLE: usize = 64;
+const MAX_IDLE_CONNECTIONS: usize = 64;
 /// The value of `NodePool::node` while the node's ID is unknown.
 const UNKNOWN_NODE: u32 = u32::MAX;
 
 /// A node's pool of idle connections, and its backoff state.
 ///
-/// All times are in milliseconds since the client was created. Methods that take the time as a function call
-/// it only after a failure, so that requests to a healthy node don't read the clock.
+/// All times are in milliseconds since the client was created. Some methods take the current time as a
+/// closure, which they call only if the node has failed. Requests to a healthy node thus don't read the
+/// clock.
 #[derive(Debug)]
 pub(crate) struct NodePool {
     pub(crate) address: Address,
     /// Whether the configuration lists the node. If not, the client has discovered it through another node.
     pub(crate) is_configured: bool,
-    /// Whether the node is preferred to others, because it's on this machine or because of `prefer_listed`.
+    /// Whether requests try this node before others. That applies to nodes on this machine, and to configured
+    /// nodes if the setting `prefer_listed` is on.
     pub(crate) is_preferred: bool,
     pub(crate) batcher: RequestBatcher,
     /// The node's ID, or [`UNKNOWN_NODE`].
     node: AtomicU32,
     idle: Mutex<Vec<Connection>>,
-    /// Connections that are never used again, but stay open until there is a new connection: those inherited
-    /// from the parent process, and those to a node that has timed out. Closing them early could lose session
-    /// objects, which a node deletes when the last connection of a process group closes.
+    /// Connections that are never used again, but stay open until there is a new connection. They were either
+    /// inherited from the parent process, or retired after a timeout. Closing them early could lose session
+    /// objects, which a node deletes when a process and its forked children have no connection left.
     held: Mutex<Vec<Connection>>,
     /// The number of consecutive failures.
     failures: AtomicU32,
@@ -56,7 +60,19 @@ pub(crate) struct NodePool {
 }
 
 impl NodePool {
-    pub(crate) fn new(endpoint: Endpoint, is_configured: bool, node: Option<NodeId>) -> Self {
+    /// Creates the pool of a node that the configuration lists. The node's ID isn't known yet.
+    pub(crate) fn configured(endpoint: Endpoint) -> Self {
+        let is_configured = true;
+        Self::new(endpoint, is_configured, None)
+    }
+
+    /// Creates the pool of a node that the client has found in the cluster's list of members.
+    pub(crate) fn discovered(endpoint: Endpoint, node: NodeId) -> Self {
+        let is_configured = false;
+        Self::new(endpoint, is_configured, Some(node))
+    }
+
+    pub(super) fn new(endpoint: Endpoint, is_configured: bool, node: Option<NodeId>) -> Self {
         Self::with_address(Address::new(endpoint), is_configured, node)
     }
 
@@ -97,7 +113,8 @@ impl NodePool {
         child
     }
 
-    /// Closes the held connections. Call this once a new connection keeps the session objects alive.
+    /// Closes the held connections. Call this after opening a new connection, which keeps the session objects
+    /// alive from then on.
     pub(crate) fn close_held(&self) {
         // Take the connections out first, so that they are closed after the lock is released.
         let held = std::mem::take(&mut *lock(&self.held));
@@ -111,6 +128,7 @@ impl NodePool {
 
     /// Returns the node's ID, if it's known.
     pub(crate) fn node(&self) -> Option<NodeId> {
+        // `UNKNOWN_NODE` doesn't fit into a `u16`, so the conversion turns it into `None`.
         u16::try_from(self.node.load(Ordering::Relaxed)).ok().map(NodeId)
     }
 
@@ -123,7 +141,7 @@ impl NodePool {
         let core = strongroom_os::thread::core();
         let mut idle = lock(&self.idle);
 
-        match idle.iter().rposition(|conn| conn.core == core) {
+        match idle.iter().rposition(|conn| conn.last_core == core) {
             Some(index) => Some(idle.remove(index)),
             None => idle.pop(),
         }
@@ -135,9 +153,9 @@ impl NodePool {
             return;
         }
 
-        conn.core = strongroom_os::thread::core();
+        conn.last_core = strongroom_os::thread::core();
         let mut idle = lock(&self.idle);
-        if idle.len() < MAX_IDLE {
+        if idle.len() < MAX_IDLE_CONNECTIONS {
             idle.push(conn);
         } else {
             // Close the socket outside the lock.
@@ -149,15 +167,16 @@ impl NodePool {
     /// Records a failure, and starts an exponential backoff. Returns whether the node was healthy until now.
     pub(crate) fn record_failure(&self, now_ms: u64) -> bool {
         let earlier_failures = self.failures.fetch_add(1, Ordering::Relaxed);
-        let backoff_ms = (INITIAL_BACKOFF_MS << earlier_failures.min(16)).min(MAX_BACKOFF_MS);
+        let doublings = earlier_failures.min(FAILURES_FOR_MAX_BACKOFF);
+        let backoff_ms = (INITIAL_BACKOFF_MS << doublings).min(MAX_BACKOFF_MS);
         self.backoff_until_ms.store(now_ms + backoff_ms, Ordering::Relaxed);
         earlier_failures == 0
     }
 
     /// Records a timeout. Returns whether the node was healthy until now.
     ///
-    /// Each further attempt could cost a caller seconds, so this starts the maximum backoff immediately, and
-    /// retires the idle connections.
+    /// Each further attempt could cost a caller seconds, so this starts the maximum backoff immediately. It
+    /// also moves the idle connections to `held`, so that they aren't used again.
     pub(crate) fn record_timeout(&self, now_ms: u64) -> bool {
         let mut idle = std::mem::take(&mut *lock(&self.idle));
         lock(&self.held).append(&mut idle);
@@ -171,6 +190,7 @@ impl NodePool {
         if is_slow { self.start_max_backoff(now_ms) } else { self.record_failure(now_ms) }
     }
 
+    /// Records a failure with the maximum backoff. Returns whether the node was healthy until now.
     fn start_max_backoff(&self, now_ms: u64) -> bool {
         let earlier_failures = self.failures.fetch_max(FAILURES_FOR_MAX_BACKOFF, Ordering::Relaxed);
         self.record_failure(now_ms);
@@ -178,8 +198,8 @@ impl NodePool {
     }
 
     /// Extends the backoff of a failed node for the duration of a connection attempt, so that only the
-    /// current caller waits for the node.
-    pub(crate) fn start_retry(&self, now_ms: impl Fn() -> u64) {
+    /// current caller waits for the node. Does nothing for a healthy node.
+    pub(crate) fn extend_backoff_for_attempt(&self, now_ms: impl Fn() -> u64) {
         if self.failures.load(Ordering::Relaxed) > 0 {
             let timeout_ms = u64::try_from(HELLO_TIMEOUT.as_millis()).unwrap_or(MAX_BACKOFF_MS);
             self.backoff_until_ms.store(now_ms() + timeout_ms, Ordering::Relaxed);
@@ -188,6 +208,7 @@ impl NodePool {
 
     /// Records a successful request, which ends any backoff. Returns whether the node had been failing.
     pub(crate) fn record_success(&self) -> bool {
+        // Load first, so that requests to a healthy node don't write to the shared counter.
         self.failures.load(Ordering::Relaxed) > 0 && self.failures.swap(0, Ordering::Relaxed) > 0
     }
 
@@ -248,11 +269,11 @@ mod tests {
     #[test]
     fn one_caller_at_a_time_tries_a_silent_node() {
         let node_pool = NodePool::new(Endpoint::Unix("/s".into()), true, None);
-        node_pool.start_retry(|| 1000);
+        node_pool.extend_backoff_for_attempt(|| 1000);
         assert!(!node_pool.is_backing_off(|| 0), "a node that works has no backoff");
         assert!(node_pool.record_timeout(1000) && !node_pool.record_timeout(1000));
         assert!(node_pool.is_backing_off(|| 10_999) && !node_pool.is_backing_off(|| 11_000));
-        node_pool.start_retry(|| 11_000);
+        node_pool.extend_backoff_for_attempt(|| 11_000);
         assert!(node_pool.is_backing_off(|| 15_999) && !node_pool.is_backing_off(|| 16_000));
         assert!(node_pool.record_success());
         node_pool.record_failure(20_000);

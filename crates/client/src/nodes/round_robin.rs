@@ -14,7 +14,8 @@ pub(crate) const RUN_LENGTH: usize = 64;
 #[derive(Debug)]
 pub(crate) struct RoundRobin {
     position: CachePadded<AtomicUsize>,
-    /// The amount that each request adds to `position`: normally 1, and [`RUN_LENGTH`] in strict mode.
+    /// The amount that each request adds to `position`. It's normally 1, and [`RUN_LENGTH`] makes every
+    /// request go to the next node.
     step: AtomicUsize,
 }
 
@@ -41,18 +42,18 @@ impl RoundRobin {
         self.position.0.store(0, Ordering::Relaxed);
     }
 
-    /// Returns whether the counter is in strict mode, in which every request goes to the next node.
-    pub(crate) fn is_strict(&self) -> bool {
+    /// Returns whether every request goes to the next node, instead of every [`RUN_LENGTH`]th request.
+    pub(crate) fn switches_every_request(&self) -> bool {
         self.step.load(Ordering::Relaxed) == RUN_LENGTH
     }
 
-    /// Turns strict mode, in which every request goes to the next node, on or off.
-    pub(crate) fn set_strict(&self, is_strict: bool) {
-        self.step.store(if is_strict { RUN_LENGTH } else { 1 }, Ordering::Relaxed);
+    /// Sets whether every request goes to the next node.
+    pub(crate) fn set_switches_every_request(&self, is_enabled: bool) {
+        self.step.store(if is_enabled { RUN_LENGTH } else { 1 }, Ordering::Relaxed);
     }
 }
 
-/// Derives a fixed position from the random ID of a process or a process group.
+/// Derives a position from a process's random ID. The same ID always selects the same position.
 pub(crate) fn position_for(InstanceId(id): InstanceId) -> usize {
     usize::from(id[0]) * RUN_LENGTH
 }

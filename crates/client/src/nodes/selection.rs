@@ -1,4 +1,7 @@
 //! Selects the node for a request, and keeps the list of nodes in sync with the cluster's membership.
+//!
+//! A token object is replicated to all nodes, but a session object exists on only one. A request that must go
+//! to one particular node is *pinned* to that node.
 
 use std::sync::Arc;
 
@@ -21,8 +24,8 @@ pub enum Route {
     /// A node that has this object: any node for a token object, and the owning node for a session object.
     Of(Handle),
     /// The node at which the user authenticated for a single use of a key (`CKU_CONTEXT_SPECIFIC`). If that
-    /// node has stopped, the route falls back to [`Self::Of`], and the next node
-    /// demands a new authentication.
+    /// node has stopped, the route falls back to [`Self::Of`], and the other node demands a new
+    /// authentication.
     Authenticated {
         /// The key that the request uses.
         key: Handle,
@@ -66,7 +69,8 @@ pub(crate) fn next_node(
 ) -> Option<Arc<NodePool>> {
     let untried = node_pools.iter().filter(|pool| !contains(tried, pool));
 
-    // If no pool is known to lead to the pinned node, any pool with an unknown ID might lead there.
+    // Use the pinned node's pool. If there is none, try the pools whose node IDs aren't known yet, because
+    // one of them may connect to the pinned node.
     if pinned_node.is_some() {
         let known = untried.clone().find(|pool| pool.node() == pinned_node);
         return known.or_else(|| untried.clone().find(|pool| pool.node().is_none())).cloned();
@@ -100,8 +104,8 @@ fn contains(node_pools: &[Arc<NodePool>], pool: &Arc<NodePool>) -> bool {
 /// Returns the list of pools for the cluster's current members, with the preferred nodes first.
 ///
 /// Configured nodes always stay in the list under their configured addresses, because a container may see the
-/// sockets at different paths than the daemon does. Discovered nodes are added and
-/// removed with the membership.
+/// sockets at different paths than the daemon does. Discovered nodes, which the configuration doesn't list,
+/// are added and removed as the membership changes.
 pub(crate) fn update_pools(
     node_pools: &[Arc<NodePool>],
     members: &[Member],
@@ -109,7 +113,7 @@ pub(crate) fn update_pools(
 ) -> Vec<Arc<NodePool>> {
     let translator = AddressTranslator::new(node_pools, members);
 
-    // Identify the pools that haven't been connected yet by their addresses.
+    // A pool that has never connected doesn't know its node's ID. Look up that ID by the pool's address.
     for pool in node_pools {
         if pool.node().is_none()
             && let Some(member) = translator.find_member(members, pool.address.endpoint())
@@ -118,11 +122,12 @@ pub(crate) fn update_pools(
         }
     }
 
-    // Keep a discovered pool only if its node is still a member at that address, and has no configured pool.
+    // Keep all configured pools. Keep a discovered pool only if its node is still a member at that address,
+    // and no configured pool connects to the same node.
     let mut updated = Vec::new();
     for pool in node_pools {
         let is_needed = translator.find_member(members, pool.address.endpoint()).is_some_and(|member| {
-            pool.node() == Some(member.node) && !is_configured(node_pools, member.node)
+            pool.node() == Some(member.node) && !has_configured_pool(node_pools, member.node)
         });
         if pool.is_configured || is_needed {
             updated.push(Arc::clone(pool));
@@ -130,7 +135,7 @@ pub(crate) fn update_pools(
     }
 
     // Add the new members that this client can reach. A client that uses only TCP may be on another machine,
-    // so it can't use their Unix sockets.
+    // so it must not use the members' Unix sockets.
     let may_use_sockets = node_pools.iter().any(|pool| matches!(pool.address.endpoint(), Endpoint::Unix(_)));
     for member in members {
         if updated.iter().any(|pool| pool.node() == Some(member.node)) {
@@ -143,7 +148,7 @@ pub(crate) fn update_pools(
             _ => None,
         };
         if let Some(endpoint) = endpoint {
-            updated.push(Arc::new(NodePool::new(endpoint, false, Some(member.node))));
+            updated.push(Arc::new(NodePool::discovered(endpoint, member.node)));
         }
     }
 
@@ -151,7 +156,7 @@ pub(crate) fn update_pools(
     updated
 }
 
-fn is_configured(node_pools: &[Arc<NodePool>], node: NodeId) -> bool {
+fn has_configured_pool(node_pools: &[Arc<NodePool>], node: NodeId) -> bool {
     node_pools.iter().any(|pool| pool.is_configured && pool.node() == Some(node))
 }
 

@@ -1,4 +1,5 @@
-//! What a library writes from inside an application's process: its log and its recording of calls.
+//! The output that a library writes from inside an application's process: its log, and its recording of
+//! calls.
 
 pub(crate) mod json;
 pub(crate) mod log;

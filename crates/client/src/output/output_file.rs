@@ -1,6 +1,6 @@
-//! The files to which a library appends lines: its log and its recording.
+//! The files to which a library appends lines: its log, and its recording of calls (the trace file).
 //!
-//! The file is reopened by its path for every line. That follows log rotation, and survives a server that
+//! Each file is reopened by its path for every line. That follows log rotation, and survives a server that
 //! closes all descriptors. A server's worker often can't open the file, because it runs as another user or in
 //! a `chroot`. The worker then falls back to a descriptor that its parent opened with [`hold_output_files`].
 
@@ -31,15 +31,16 @@ pub fn hold_output_files() {
 
 /// Closes the descriptors that [`hold_output_files`] opened. Call this before the library is unloaded.
 pub fn release_output_files() {
-    LOG.replace(None);
-    RECORDING.replace(None);
+    LOG.try_replace(None);
+    RECORDING.try_replace(None);
 }
 
 /// The per-process state of the log file or the recording file.
 pub(crate) struct OutputFile {
-    /// The fallback descriptor. No thread ever blocks on this lock, because a fork while the lock is held
-    /// leaves it locked in the child.
+    /// The fallback descriptor. Threads never wait for this lock, because a fork while the lock is held would
+    /// leave it locked in the child.
     held: RwLock<Option<Guarded<HeldFile>>>,
+    /// Whether appending a line has ever failed.
     has_failed: AtomicBool,
 }
 
@@ -50,8 +51,8 @@ impl OutputFile {
 
     /// Appends a line with a single write, so that several processes can share the file.
     ///
-    /// Returns an error only for the first failure, which the caller reports to the user. Later lines mostly
-    /// fail for the same reason.
+    /// Returns the error only for the first failure, so that the caller reports it to the user once. Later
+    /// lines usually fail for the same reason.
     pub(crate) fn append(&self, path: &Path, line: &str) -> Option<io::Error> {
         let written = match files::create(path, PRIVATE, IfExists::Append) {
             Ok(mut file) => file.write_all(line.as_bytes()),
@@ -63,31 +64,32 @@ impl OutputFile {
         if has_failed_before { None } else { Some(error) }
     }
 
-    /// Opens the fallback descriptor. If opening fails, as it does in a worker,
-    /// the previous descriptor is kept.
+    /// Opens the fallback descriptor. If opening fails, as it does in a worker, the previous descriptor is
+    /// kept.
     fn hold(&self, path: &Path) {
-        // Discard a previous descriptor that the application has closed. The new descriptor may get the same
-        // number, and dropping the old guard afterward would then close the new descriptor.
+        // If the application has closed the previous descriptor, discard its guard first, and give up if that
+        // fails. The new descriptor may get the same number, and dropping the old guard afterward would then
+        // close the new descriptor.
         let has_valid_descriptor = self.with_held(|_| ()).is_some();
-        if !has_valid_descriptor && !self.replace(None) {
+        if !has_valid_descriptor && !self.try_replace(None) {
             return;
         }
 
         if let Ok(file) = HeldFile::open(path).and_then(Guarded::new) {
-            self.replace(Some(file));
+            self.try_replace(Some(file));
         }
     }
 
-    /// Calls `action` with the fallback descriptor, unless the application has closed
-    /// or reused that descriptor.
+    /// Calls `action` with the fallback descriptor. Returns `None` if there is no such descriptor, if the
+    /// application has closed or reused it, or if another thread is replacing it.
     fn with_held<T>(&self, action: impl FnOnce(&HeldFile) -> T) -> Option<T> {
         let held = self.held.try_read().ok()?;
         held.as_ref()?.if_ours().map(action)
     }
 
-    /// Replaces the fallback descriptor. Returns false, without replacing it,
-    /// if another thread holds the lock.
-    fn replace(&self, file: Option<Guarded<HeldFile>>) -> bool {
+    /// Replaces the fallback descriptor, unless another thread holds the lock. Returns whether it was
+    /// replaced.
+    fn try_replace(&self, file: Option<Guarded<HeldFile>>) -> bool {
         let Ok(mut held) = self.held.try_write() else { return false };
         *held = file;
         true

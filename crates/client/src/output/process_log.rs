@@ -2,8 +2,8 @@
 //! OpenSSL or Java.
 //!
 //! `STRONGROOM_LOG` enables the log and sets its level. Lines go to the file that `STRONGROOM_LOG_FILE`
-//! names, or else to standard error. They contain function names, return codes and error messages,
-//! but never secrets.
+//! names, or else to standard error. They contain function names, return codes and error messages, but never
+//! secrets.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -33,8 +33,8 @@ impl Level {
         }
     }
 
-    /// Parses a level's name, ignoring case and surrounding whitespace.
-    /// The libraries and the daemon both use this.
+    /// Parses a level's name, ignoring case and surrounding whitespace. The libraries and the daemon both use
+    /// this.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         if text.eq_ignore_ascii_case("warning") {
@@ -47,10 +47,13 @@ impl Level {
 /// The list of valid level names, for error messages.
 pub const LEVELS: &str = "off, error, warn, info, debug or trace";
 
-/// The current [`Level`] as a number, or 0 if the log is off.
-static LEVEL: AtomicU8 = AtomicU8::new(0);
+/// The value of [`LEVEL`] that turns the log off. Every [`Level`] has a higher number.
+const OFF: u8 = 0;
+
+/// The current [`Level`] as a number, or [`OFF`].
+static LEVEL: AtomicU8 = AtomicU8::new(OFF);
 /// The ID of the process that set [`LEVEL`]. In a forked child, this is initially the parent's ID.
-static LEVEL_PROCESS: AtomicU32 = AtomicU32::new(0);
+static LEVEL_PROCESS_ID: AtomicU32 = AtomicU32::new(0);
 /// Whether `STRONGROOM_LOG` set [`LEVEL`], in which case a configuration file doesn't override it.
 static IS_LEVEL_FROM_VARIABLE: AtomicBool = AtomicBool::new(false);
 
@@ -59,20 +62,20 @@ static IS_LEVEL_FROM_VARIABLE: AtomicBool = AtomicBool::new(false);
 static FILE: OnceLock<Option<PathBuf>> = OnceLock::new();
 
 /// The log settings of the first configuration file that had any.
-static CONFIGURED: OnceLock<Logging> = OnceLock::new();
+static CONFIGURED_LOGGING: OnceLock<Logging> = OnceLock::new();
 
-/// Configures the log from the environment variables, and redirects panic messages from standard
-/// error to the log.
+/// Configures the log from the environment variables, and makes panics go to the log instead of to standard
+/// error.
 pub fn set_up() {
     FILE.get_or_init(|| {
         let name = variable("STRONGROOM_LOG_FILE")?;
         std::path::absolute(name).ok()
     });
 
-    // A forked child without the variable keeps its parent's level, because servers clear the environment of
-    // their workers. A process that unsets the variable after its own initialization turns the log off.
+    // Without the variable, a process that has set the level before turns its log off. But a forked child
+    // keeps its parent's level, because servers clear the environment of their workers.
     let level = variable("STRONGROOM_LOG");
-    if level.is_some() || LEVEL_PROCESS.load(Ordering::Relaxed) == std::process::id() {
+    if level.is_some() || LEVEL_PROCESS_ID.load(Ordering::Relaxed) == std::process::id() {
         IS_LEVEL_FROM_VARIABLE.store(level.is_some(), Ordering::Relaxed);
         set_level("STRONGROOM_LOG", &level.unwrap_or_default().to_string_lossy());
     }
@@ -83,6 +86,7 @@ pub fn set_up() {
     HOOK.call_once(|| std::panic::set_hook(Box::new(log_panic)));
 }
 
+/// Logs the location of a panic, without its message.
 fn log_panic(panic: &PanicHookInfo<'_>) {
     match panic.location() {
         Some(location) => {
@@ -105,18 +109,18 @@ pub fn configured(logging: &Logging) {
     }
 
     let Some(level) = &logging.log_level else { return };
-    CONFIGURED.get_or_init(|| logging.clone());
+    CONFIGURED_LOGGING.get_or_init(|| logging.clone());
     set_level("log_level", level);
 }
 
 /// Sets the level from the value of the named setting. An invalid value selects `warn` and logs a warning, so
 /// that a typo doesn't silently leave the log empty.
 fn set_level(setting: &str, value: &str) {
-    LEVEL_PROCESS.store(std::process::id(), Ordering::Relaxed);
+    LEVEL_PROCESS_ID.store(std::process::id(), Ordering::Relaxed);
 
     let level = Level::parse(value);
     if level.is_some() || means_no_log(value) {
-        LEVEL.store(level.map_or(0, |level| level as u8), Ordering::Relaxed);
+        LEVEL.store(level.map_or(OFF, |level| level as u8), Ordering::Relaxed);
         return;
     }
 
@@ -174,7 +178,7 @@ pub(crate) fn path() -> Option<PathBuf> {
 
     match FILE.get() {
         Some(Some(path)) => Some(path.clone()),
-        _ => CONFIGURED.get()?.file_at(unix_time().as_secs()),
+        _ => CONFIGURED_LOGGING.get()?.file_at(unix_time().as_secs()),
     }
 }
 

@@ -23,8 +23,9 @@ pub fn set_up() {
         let path = std::path::absolute(process_log::variable("STRONGROOM_TRACE")?).ok()?;
         watch_always();
 
-        // Under `strongroom explore`, also save the stack of each call. That installs signal and exit
-        // handlers, which can't be removed, so the library must never be unloaded.
+        // `strongroom explore` sets this variable to make the library save the stack of each call. That
+        // installs signal and exit handlers, which can't be removed, so prevent the library from being
+        // unloaded.
         if let Some(directory) = process_log::variable(strongroom_stacks::VARIABLE) {
             strongroom_os::unload::prevent();
             strongroom_stacks::set_up(directory.into());
@@ -43,12 +44,12 @@ pub(crate) fn path() -> Option<&'static Path> {
     FILE.get()?.as_deref()
 }
 
-/// Appends a call's record to the trace file, if there is one. If the call was hit by a fault that has a
-/// breakpoint, this also traps into the debugger.
+/// Appends a call's record to the trace file, if there is one. If the user has set a breakpoint on the
+/// injected fault that hit the call, this also traps into the debugger.
 pub fn write(record: &CallRecord) {
     let Some(path) = path() else { return };
-    let stack = strongroom_stacks::save();
-    let Ok(line) = to_json(&CallLine(record, stack.as_deref())) else { return };
+    let stack_name = strongroom_stacks::save();
+    let Ok(line) = to_json(&CallLine(record, stack_name.as_deref())) else { return };
 
     if let Some(error) = RECORDING.append(path, &(line + "\n")) {
         let path = path.display();

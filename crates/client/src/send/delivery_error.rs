@@ -25,6 +25,7 @@ impl NodeFailures {
         self.any_running |= !error.is_node_stopped();
 
         let separator = if self.is_empty() { "" } else { ", " };
+        // Writing to a `String` can't fail.
         let _ = write!(self.description, "{separator}{}: {error}", node_pool.address);
     }
 
@@ -45,8 +46,8 @@ impl Display for NodeFailures {
 }
 
 impl Client {
-    /// Returns the error for a request that is pinned to a stopped node. The node's session objects and
-    /// operations are lost, even if it restarts.
+    /// Returns the error for a request that only one node can execute, if that node has stopped. The node's
+    /// session objects and operations are lost, even if it restarts.
     pub(super) fn node_stopped_error(
         &self,
         node: NodeId,
@@ -57,7 +58,7 @@ impl Client {
             "node {} of cluster {:?} has stopped; its session objects and unfinished operations are lost: {failures}",
             node.0, self.config.name
         );
-        Error::new(request.properties().node_gone, message)
+        Error::new(request.properties().node_gone_code, message)
     }
 
     /// Returns the error for a request that reached no eligible node. `was_reachable` selects between
@@ -71,12 +72,12 @@ impl Client {
         let name = &self.config.name;
 
         if let Some(NodeId(node)) = pending.pinned_node {
-            // Without a single failed attempt, the pinned node wasn't in the list of nodes at all.
+            // If no attempt failed, there was no node to try, so the pinned node has left the cluster.
             if failures.is_empty() {
                 let message = format!(
                     "node {node} is no longer in cluster {name:?}; its session objects and unfinished operations are lost"
                 );
-                return Error::new(pending.request.properties().node_gone, message);
+                return Error::new(pending.request.properties().node_gone_code, message);
             }
             if was_reachable {
                 let message = format!("node {node} of cluster {name:?} can't be reached: {failures}");

@@ -1,5 +1,8 @@
-//! Sends a request on one connection. This layer attaches the login if the connection doesn't have it yet,
-//! and updates the client's view of the login, the cluster and the node from each reply.
+//! Sends a request on one connection, and updates the client's view of the login, the cluster and the node
+//! from the reply.
+//!
+//! A node associates each connection with one login. If the client's login differs from the connection's, the
+//! request *attaches* the client's ticket (the proof of its login), which replaces the connection's login.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,8 +10,8 @@ use std::sync::atomic::Ordering;
 use strongroom_model::ReturnCode;
 use strongroom_wire::{Attach, Readiness, Reply, Request};
 
-use super::PendingRequest;
 use super::retry::{is_rejected, must_leave_batch, needs_login_again};
+use super::{NO_SESSION, PendingRequest};
 use crate::client::Client;
 use crate::client::state::created_session_state;
 use crate::connection::batching::Batch;
@@ -26,7 +29,8 @@ impl Client {
         pending: &PendingRequest<'_>,
         batch: &mut Batch<'_>,
     ) -> Result<Reply, SendError> {
-        let PendingRequest { session, extras, request, long_data, destination, ref in_flight, .. } = *pending;
+        let PendingRequest { session, extras, request, long_payload, destination, ref in_flight, .. } =
+            *pending;
 
         // A node with an older protocol may need substitutes for the request and its extras.
         let older_request = if request.protocol() > conn.protocol { request.downgraded() } else { None };
@@ -38,7 +42,7 @@ impl Client {
         let older_extras = extras.and_then(|extras| extras.downgraded(conn.protocol));
         let extras = older_extras.as_ref().or(extras);
 
-        let message = Outgoing { attach: None, session, extras, request, long_data, destination };
+        let message = Outgoing { attach: None, session, extras, request, long_payload, destination };
         let reply = match self.exchange_with_login(node_pool, &mut conn, &message, in_flight, batch) {
             Ok(reply) => reply,
             Err(error) => {
@@ -47,6 +51,7 @@ impl Client {
             }
         };
 
+        // These requests change the connection's login on the node, so attach the client's login next time.
         if matches!(request, Request::Login(_) | Request::Logout) {
             conn.attached_login = UNKNOWN_LOGIN;
         }
@@ -54,6 +59,8 @@ impl Client {
             self.state.write(|state| state.record_session_node(session, conn.node));
         }
 
+        // A newer epoch means that the list of nodes has changed. The response to `Info` already has that
+        // list.
         let knows_members =
             reply.epoch <= self.epoch.load(Ordering::Acquire) || matches!(request, Request::Info);
         let is_usable = knows_members || self.refresh_members(&mut conn, reply.epoch, in_flight);
@@ -75,40 +82,43 @@ impl Client {
     ) -> Result<Reply, SendError> {
         let mut is_retry = false;
         loop {
-            let (login, attach) = self.login_to_attach(conn);
+            let (generation, attach) = self.login_to_attach(conn);
             let sent_ticket = attach.is_some();
             let result = conn.exchange(Outgoing { attach: attach.as_ref(), ..*message }, in_flight, batch);
 
-            // Even without a reply, the node may now hold state that closing the session must clean up.
+            // Even without a reply, the node may now hold state. Record the node, so that closing the session
+            // cleans up there too.
             if matches!(result, Err(SendError::OutcomeUnknown(_))) && message.request.leaves_session_state() {
                 self.state.write(|state| state.record_session_node(message.session, conn.node));
             }
             let reply = result?;
 
-            let is_login_rejected = self.check_batch_replies(batch, &reply, login, sent_ticket);
+            let is_login_rejected = self.process_batch_replies(batch, &reply, generation, sent_ticket);
             if is_rejected(&reply) {
                 return Err(rejection_error(reply));
             }
 
             self.update_node_health(node_pool, reply.readiness);
-            self.update_attached_login(conn, message, login, is_login_rejected);
+            self.update_attached_login(conn, message, generation, is_login_rejected);
 
             // A new revision clears the module's cache, which causes further requests. Recording a program
-            // must not have that effect.
+            // must not have that effect, so ignore the revision in the reply to such a request.
             if !self.only_records(message.request, message.extras) {
                 self.record_revision(reply.revision);
             }
 
-            if is_login_rejected || is_retry || !needs_login_again(&reply, login, sent_ticket) {
+            if is_login_rejected || is_retry || !needs_login_again(&reply, generation, sent_ticket) {
                 return Ok(reply);
             }
+
+            // The node has dropped the login, so send the message once more with the ticket.
             is_retry = true;
             conn.attached_login = UNKNOWN_LOGIN;
         }
     }
 
-    /// Returns the generation of the client's login, and what to attach if the connection
-    /// has a different login.
+    /// Returns the generation of the client's login. If the connection has a different login, also returns
+    /// the change to attach.
     fn login_to_attach(&self, conn: &Connection) -> (LoginGeneration, Option<Attach>) {
         let generation = self.login_generation.load(Ordering::Acquire);
         if conn.attached_login == generation {
@@ -127,19 +137,20 @@ impl Client {
         &self,
         conn: &mut Connection,
         message: &Outgoing<'_>,
-        login: LoginGeneration,
+        generation: LoginGeneration,
         is_login_rejected: bool,
     ) {
         if !is_login_rejected {
-            conn.attached_login = login;
+            conn.attached_login = generation;
         } else if self.only_observes(message.request, message.extras) {
-            // Keep the login for now. The application's next request sends the ticket again, and gets the
-            // same rejection as it would if nothing were observing its calls.
+            // The application didn't make this request, so keep the login for now. The application's next
+            // request sends the ticket again, and gets the rejection just as it would without any
+            // observation.
             conn.attached_login = UNKNOWN_LOGIN;
         } else {
             conn.attached_login = NO_LOGIN;
             self.log.write(Level::Warn, format_args!("the cluster no longer accepts the login"));
-            self.discard_login_if_current(login);
+            self.discard_login_if_current(generation);
         }
     }
 
@@ -153,6 +164,7 @@ impl Client {
         }
     }
 
+    /// Handles `Watched` and `Stale`. Replies with `Busy` or `Disconnected` never get here.
     #[cold]
     fn handle_unusual_readiness(&self, node_pool: &NodePool, readiness: Readiness) {
         if readiness == Readiness::Watched {
@@ -166,26 +178,27 @@ impl Client {
         );
     }
 
-    /// Checks the replies to the other requests in a batch. A request that the node rejected, or handled
-    /// without the login, is handed back to its caller to be retried alone.
+    /// Processes the replies to the other requests in a batch, and records their revisions. A request that
+    /// the node rejected, or handled without the login, is handed back to its caller to be retried alone.
     ///
-    /// Returns whether any reply, including the leader's, shows that the node no longer accepts the login.
-    fn check_batch_replies(
+    /// Returns whether any reply shows that the node no longer accepts the login. That includes
+    /// `leader_reply`, the reply to this thread's own request.
+    fn process_batch_replies(
         &self,
         batch: &mut Batch<'_>,
         leader_reply: &Reply,
-        login: LoginGeneration,
+        generation: LoginGeneration,
         sent_ticket: bool,
     ) -> bool {
-        // The ticket travels with the leader's request. If the node rejected that request,
-        // it ignored the ticket.
+        // The ticket travels with the leader's request. If the node rejected that request, it ignored the
+        // ticket. The other requests then ran without the current login, so they must be retried.
         let is_ticket_unchecked = sent_ticket && is_rejected(leader_reply);
 
         let mut is_login_rejected = leader_reply.detached;
         batch.retain_replies(|reply| {
             self.record_revision(reply.revision);
             is_login_rejected |= reply.detached;
-            !is_ticket_unchecked && !is_login_rejected && !must_leave_batch(reply, login)
+            !is_ticket_unchecked && !is_login_rejected && !must_leave_batch(reply, generation)
         });
         is_login_rejected
     }
@@ -194,8 +207,8 @@ impl Client {
     fn record_revision(&self, revision: u64) {
         let revision = revision.saturating_add(self.revision_offset.load(Ordering::Relaxed));
 
-        // The revision seldom changes. An unconditional write would evict the cache line
-        // from all other cores.
+        // Compare before writing, because the revision seldom changes. An unconditional write would evict the
+        // cache line from all other cores.
         if revision > self.revision.load(Ordering::Relaxed) {
             self.revision.fetch_max(revision, Ordering::AcqRel);
         }
@@ -210,12 +223,14 @@ impl Client {
             return true;
         }
 
-        let result = conn.exchange(Outgoing::plain(0, &Request::Info), in_flight, &mut Batch::empty());
+        let message = Outgoing::plain(NO_SESSION, &Request::Info);
+        let result = conn.exchange(message, in_flight, &mut Batch::empty());
         let is_usable = result.is_ok();
         if let Ok(Reply { result: Ok(response), .. }) = result
             && let Ok(info) = response.into_cluster()
         {
             self.update_cluster(info);
+            // `update_cluster` sets the epoch from the response. Restore the claimed epoch if that is higher.
             self.epoch.fetch_max(epoch, Ordering::AcqRel);
             return true;
         }
@@ -232,12 +247,13 @@ fn rejection_error(reply: Reply) -> SendError {
     if reply.readiness == Readiness::Busy { SendError::Busy(error) } else { SendError::Disconnected(error) }
 }
 
-/// Disposes of a connection after a failed exchange. A rejection leaves the connection usable, and any
-/// failure other than a rejection or a timeout closes it.
+/// Disposes of a connection after a failed exchange. After a rejection, the connection returns to the pool.
+/// After a timeout, it stays open but unused. Any other failure closes it.
 fn release_after_failure(node_pool: &NodePool, conn: Connection, error: &SendError) {
     if error.is_timeout() {
-        // Closing the connection could make the node delete this process's session objects.
-        conn.abandon();
+        // Keep the connection open, because closing it could make the node delete this process's session
+        // objects.
+        conn.cancel_requests();
         node_pool.hold(conn);
     } else if matches!(error, SendError::Busy(_) | SendError::Disconnected(_)) {
         node_pool.put_back(conn);

@@ -20,20 +20,20 @@ use crate::nodes::node_pool::NodePool;
 use crate::output::log::Level;
 
 impl Client {
-    /// Sends the request to a node, alone or in a batch. Returns `None` if the node turns out not to be the
-    /// one that the request is pinned to.
+    /// Sends the request to a node, alone or in a batch with other threads' requests. Returns `None` if the
+    /// request must go to a particular node, and this node turns out to be a different one.
     pub(super) fn send_to_node(
         &self,
         node_pool: &Arc<NodePool>,
         pending: &PendingRequest<'_>,
         may_batch: bool,
     ) -> Result<Option<Reply>, SendError> {
-        let is_bulk = pending.long_data.len() >= MIN_BULK_LEN
+        let is_bulk = pending.long_payload.len() >= MIN_BULK_LEN
             && matches!(node_pool.address.endpoint(), Endpoint::Unix(_));
         let _bulk_permit = if is_bulk { Some(self.bulk_limiter.acquire(self.wait.cores())) } else { None };
 
-        // Only requests that every node supports are batched, because a batch's leader doesn't check the
-        // node's protocol for the other requests.
+        // Batch only requests that every node supports. The thread that sends a batch checks the node's
+        // protocol only for its own request.
         if !may_batch || pending.request.protocol() != BASE_PROTOCOL {
             return self.send_with_batch(node_pool, pending, &mut Batch::empty());
         }
@@ -52,21 +52,23 @@ impl Client {
         pending: &PendingRequest<'_>,
         batch: &mut Batch<'_>,
     ) -> Result<Option<Reply>, SendError> {
-        let mut found_closed = false;
+        let mut has_found_closed = false;
         while let Some(conn) = node_pool.take_idle() {
             // Over shared memory, a request takes a moment to notice that the node has stopped. After the
-            // first such failure, check the remaining sockets directly,
-            // to avoid that delay on each connection.
-            if found_closed && conn.is_closed() {
+            // first such failure, check the remaining sockets directly, to avoid that delay on each
+            // connection.
+            if has_found_closed && conn.is_closed() {
                 continue;
             }
+            // Drop a connection whose descriptor the application has taken over, or that leads to the wrong
+            // node.
             if !conn.is_ours() || !pending.may_use(&conn) {
                 continue;
             }
 
             match self.send_on_connection(node_pool, conn, pending, batch) {
                 Ok(reply) => return Ok(Some(reply)),
-                Err(failure) if failure.allows_other_connection() => found_closed = true,
+                Err(failure) if failure.allows_other_connection() => has_found_closed = true,
                 Err(failure) => {
                     self.back_off_if_unhealthy(node_pool, &failure);
                     return Err(failure);
@@ -82,8 +84,8 @@ impl Client {
 
         let result = self.send_on_connection(node_pool, conn, pending, batch);
         if let Err(failure) = &result {
-            // An idle connection may just have been stale, but a broken new connection
-            // counts against the node.
+            // A broken idle connection may just have been stale, but a broken new connection counts as a
+            // failure of the node. `back_off_if_unhealthy` handles timeouts.
             if matches!(failure, SendError::NotSent(_) | SendError::OutcomeUnknown(_))
                 && !failure.is_timeout()
             {
@@ -99,7 +101,7 @@ impl Client {
     #[inline(never)]
     fn connect_or_back_off(&self, node_pool: &NodePool) -> Result<Connection, SendError> {
         let started_ms = self.now_ms();
-        node_pool.start_retry(|| started_ms);
+        node_pool.extend_backoff_for_attempt(|| started_ms);
 
         let result = self.connect(node_pool);
         if let Err(failure) = &result {
@@ -130,8 +132,8 @@ impl Client {
         }
     }
 
-    /// Makes other requests avoid a node for a while if the node has timed out or is
-    /// disconnected from its cluster.
+    /// Makes other requests avoid a node for a while if the node has timed out or is disconnected from its
+    /// cluster.
     fn back_off_if_unhealthy(&self, node_pool: &NodePool, failure: &SendError) {
         if failure.is_timeout() {
             let was_healthy = node_pool.record_timeout(self.now_ms());
@@ -150,7 +152,8 @@ impl Client {
     fn connect(&self, node_pool: &NodePool) -> Result<Connection, SendError> {
         let hello = self.hello()?;
 
-        // In SoftHSM mode, the token's daemon must be running and must have authorized this process.
+        // In SoftHSM mode, first start the token's daemon if necessary, and have it authorize this process.
+        // The daemon's sockets may have moved since the client was configured.
         let mut relocated_address = None;
         if let Some(token) = &self.config.token {
             let daemon = token.reach().map_err(SendError::Fatal)?;
@@ -167,6 +170,7 @@ impl Client {
         Ok(conn)
     }
 
+    /// Builds the first message of a connection. Fails if the client has no ID.
     fn hello(&self) -> Result<Hello, SendError> {
         let (Some(instance), Some(process_group)) = (self.instance, self.process_group) else {
             let error = io::Error::other("the operating system provides no random bytes (getrandom)");
@@ -233,8 +237,8 @@ impl Client {
         self.has_connected.store(true, Ordering::Release);
         self.reconnect_timed_out.store(false, Ordering::Relaxed);
 
-        // The connection may lead to a daemon that this client has never queried about token removals, or to
-        // one that no longer remembers the query.
+        // Check for simulated token removals again. The connection may lead to a daemon that this client has
+        // never queried about them, or to one that no longer remembers the query.
         self.renew_removal_check();
     }
 }

@@ -6,14 +6,14 @@ use std::ops::{Deref, DerefMut};
 use memmap2::MmapMut;
 use strongroom_model::wipe;
 
-/// The size in bytes from which a buffer gets its own memory mapping.
+/// The minimum size in bytes for which a buffer gets its own memory mapping.
 const MIN_MAPPED_LEN: usize = 256 * 1024;
 
 /// A zero-initialized byte buffer.
 ///
 /// A large buffer is an anonymous mapping. It consumes memory only for pages that have been written, and
-/// dropping it returns those pages to the operating system immediately. In a process with many threads, the
-/// allocator would retain much of that memory.
+/// dropping it returns those pages to the operating system immediately. With a heap buffer, the allocator
+/// would retain much of that memory in a process with many threads.
 pub(super) enum Buffer {
     Heap(Vec<u8>),
     Mapped(MmapMut),
@@ -33,12 +33,12 @@ impl Buffer {
         Self::Heap(vec![0; len])
     }
 
-    /// Wipes the buffer, of which only the first `touched` bytes have ever been written. The rest of a mapped
-    /// buffer is skipped, because wiping it would allocate its pages.
-    pub(super) fn wipe(&mut self, touched: usize) {
+    /// Wipes the buffer, of which only the first `touched_len` bytes have ever been written. The rest of a
+    /// mapped buffer is skipped, because wiping it would allocate its pages.
+    pub(super) fn wipe(&mut self, touched_len: usize) {
         match self {
             Self::Heap(bytes) => wipe(bytes),
-            Self::Mapped(bytes) => wipe(&mut bytes[..touched]),
+            Self::Mapped(bytes) => wipe(&mut bytes[..touched_len]),
         }
     }
 }

@@ -1,4 +1,9 @@
-//! The layout of the shared memory: two buffers, each with its control words, then the data area.
+//! The layout of the memory that a client and a node share:
+//!
+//! ```text
+//! | request buffer          | reply buffer            | data area                  |
+//! | control words | message | control words | message | one message's long payload |
+//! ```
 
 use std::fs::File;
 use std::io;
@@ -20,8 +25,8 @@ const MESSAGE_OFFSET: usize = 256;
 const DATA_OFFSET: usize = 2 * BUFFER_SIZE;
 /// The total size of the mapping. Only pages that have been touched consume memory.
 const TOTAL_SIZE: usize = DATA_OFFSET + DATA_CAPACITY;
-/// The source of zeros for wiping. Reading and wiping alternate in chunks of this size, so that their cache
-/// misses overlap.
+/// The source of zeros for wiping. Copying and wiping alternate in chunks of this size, so that the CPU can
+/// overlap their cache misses.
 static ZEROS: [u8; 1024] = [0; 1024];
 
 /// The maximum length of a message in the shared memory, in bytes.
@@ -33,7 +38,7 @@ pub const DATA_CAPACITY: usize = 4 * 1024 * 1024 + BUFFER_SIZE;
 /// The 32-bit control words of a buffer. Each discriminant is the word's byte offset in the buffer.
 #[derive(Clone, Copy)]
 pub(super) enum Word {
-    /// The number of messages that the writer has posted.
+    /// The number of messages that the writer has sent.
     Posted = 0,
     /// The length of the last message, with a flag if its content goes through the socket. Set by the writer.
     Len = 4,
@@ -124,8 +129,8 @@ impl Memory {
         Ok(())
     }
 
-    /// Copies the first `len` bytes of the data area. The copy has spare capacity for a cipher
-    /// to append its tag.
+    /// Copies the first `len` bytes of the data area. The copy has spare capacity for a cipher to append its
+    /// tag.
     pub(super) fn copy_data(&self, len: usize) -> io::Result<Blob> {
         let mut data = Vec::with_capacity(len + AES_BLOCK);
         data.write_all_volatile(&self.slice(DATA_OFFSET, len)?).map_err(io::Error::other)?;
@@ -147,15 +152,15 @@ impl Memory {
         self.wipe(DATA_OFFSET + range.start..DATA_OFFSET + range.end)
     }
 
-    /// Wipes the buffer's last message, and up to `max_data` bytes of the message's payload.
-    pub(super) fn wipe_message(&self, buffer: BufferOffset, max_data: usize) {
-        let [len, data_len] =
-            [Word::Len, Word::DataLen].map(|word| self.word(buffer, word).load(Ordering::Acquire) as usize);
+    /// Wipes the buffer's last message, and up to `max_data_len` bytes of the message's payload.
+    pub(super) fn wipe_message(&self, buffer: BufferOffset, max_data_len: usize) {
+        let len = self.word(buffer, Word::Len).load(Ordering::Acquire) as usize;
+        let data_len = self.word(buffer, Word::DataLen).load(Ordering::Acquire) as usize;
 
         // The lengths may come from a hostile writer, so both are bounded. A message longer than `CAPACITY`
         // went through the socket, and left nothing in the buffer.
         let len = if len <= CAPACITY { len } else { 0 };
-        let data_len = data_len.min(max_data);
+        let data_len = data_len.min(max_data_len);
 
         // Wiping can't fail, because both ranges are within the mapping.
         let start = buffer.0 + MESSAGE_OFFSET;

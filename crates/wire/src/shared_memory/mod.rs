@@ -1,20 +1,21 @@
 //! A transport through memory that a client and a node on the same machine share. Most messages use the
 //! shared memory instead of the socket.
 //!
-//! The memory has one buffer for each direction. A *message* is whatever one side writes at once, so it can
-//! contain several requests or replies. The writer copies the message into the buffer, increments
-//! [`Word::Posted`], and wakes the reader if necessary. The reader copies the message out, wipes it, and
-//! frees the buffer.
+//! The memory has one buffer for each direction, so one side's *outbox* is the other side's *inbox*. A
+//! *message* is whatever one side writes at once, so it can contain several requests or replies. The writer
+//! copies the message into the buffer, increments [`Word::Posted`], and wakes the reader if necessary. The
+//! reader copies the message out, wipes it, and frees the buffer.
 //!
 //! A message longer than [`CAPACITY`] goes through the socket, which has larger buffers, and the shared
 //! memory carries only its length. A long payload at the end of a message can go through a third part of the
 //! memory (`data_area.rs`).
 //!
 //! The handshake takes place on the socket, and closing the socket ends the connection. Otherwise both sides
-//! avoid the socket, since the application may have closed the client's descriptor. A reader first sleeps on
-//! a futex for [`FUTEX_TIMEOUT`], because a futex has the cheapest wake-up. After that it sleeps on the
-//! socket, where it notices if the peer is gone, and the writer wakes it by sending one byte. The client can
-//! make both sides skip the futex ([`WakePolicy`]), which affects only speed.
+//! avoid the socket, since the application may have closed the client's descriptor.
+//!
+//! A reader first sleeps on a futex for [`FUTEX_TIMEOUT`], because a futex has the cheapest wake-up. After
+//! that it sleeps on the socket, where it notices if the peer is gone, and the writer wakes it by sending one
+//! *wake byte*. The client can make both sides skip the futex ([`WakePolicy`]), which affects only speed.
 //!
 //! Neither side trusts what the peer writes. Each side keeps its own state in private memory, copies data
 //! before using it, and waits no longer than it would for a socket. The shared memory is sealed against
@@ -88,8 +89,8 @@ pub struct SharedMemoryChannel {
 }
 
 impl SharedMemoryChannel {
-    /// Creates the shared memory and returns the node's side. The node then sends
-    /// [`Self::file`] to the client.
+    /// Creates the shared memory and returns the node's side. The node then sends [`Self::file`] to the
+    /// client.
     ///
     /// # Errors
     ///
@@ -105,6 +106,8 @@ impl SharedMemoryChannel {
     /// Returns the errors of `mmap(2)`.
     pub fn open(file: File) -> io::Result<Self> {
         let memory = Memory::open(file)?;
+        // The application might write to this descriptor by mistake. Seal the memory, so that such a write
+        // fails instead of corrupting messages.
         seal(memory.file());
         Ok(Self::new(memory, REPLIES, REQUESTS))
     }
@@ -146,8 +149,8 @@ impl SharedMemoryChannel {
         self.wake_policy
     }
 
-    /// Reads without blocking. Returns `None` if no data is available,
-    /// and `Some(0)` at the end of the connection.
+    /// Reads without blocking. Returns `None` if no data is available, and `Some(0)` at the end of the
+    /// connection.
     ///
     /// # Errors
     ///
@@ -184,6 +187,7 @@ impl SharedMemoryChannel {
     /// Reads part of a message that was too long for the shared memory, without blocking.
     fn read_from_socket(&mut self, socket: Option<&Stream>, buffer: &mut [u8]) -> Option<usize> {
         let len = buffer.len().min(self.unread_on_socket);
+        // Without its socket, the connection has ended.
         let Some(socket) = socket else { return Some(0) };
 
         // Report any error as a plain end of the connection. `ConnectionReset` would claim that the peer
@@ -193,9 +197,11 @@ impl SharedMemoryChannel {
         Some(read)
     }
 
-    /// Checks the inbox for a new message. If there is one, validates its control words
-    /// and marks it as taken.
+    /// Checks the inbox for a new message. If there is one, validates its control words and marks it as
+    /// taken.
     fn start_next_message(&mut self) -> io::Result<Incoming> {
+        // Report a reset if the peer never read this side's last message, so that the caller can safely retry
+        // it.
         if self.closed {
             return if self.was_taken() {
                 Ok(Incoming::End)
@@ -215,7 +221,7 @@ impl SharedMemoryChannel {
 
         let is_on_socket = len_and_flag & BY_SOCKET != 0;
         let len = (len_and_flag & !BY_SOCKET) as usize;
-        let fits = (is_on_socket || len <= CAPACITY) && self.expect_data(data_len as usize);
+        let fits = (is_on_socket || len <= CAPACITY) && self.try_accept_payload(data_len as usize);
         if posted != self.received || len == 0 || !fits {
             let message = "the message in the shared memory is malformed";
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
@@ -248,7 +254,7 @@ impl SharedMemoryChannel {
             return Ok(());
         }
 
-        // Sleep briefly on the futex first.
+        // Sleep briefly on the futex first, unless the policy skips it.
         let reader_state = self.memory.word(self.inbox, Word::Reader);
         let mut slept = Duration::ZERO;
         if self.wake_policy != WakePolicy::NearWaker {
@@ -266,7 +272,8 @@ impl SharedMemoryChannel {
         let remaining = timeout.map(|timeout| timeout.saturating_sub(slept));
         let wait_result = if self.has_message() { Ok(()) } else { wait_readable(socket(), remaining) };
 
-        // A writer that has reset the state also sends a wake byte, which must not stay in the socket.
+        // A writer that has reset the state also sends a wake byte. Consume that byte, because it would
+        // otherwise be mistaken for data or for a closed connection.
         let was_woken_by_writer = reader_state
             .compare_exchange(SLEEPS_ON_SOCKET, AWAKE, Ordering::SeqCst, Ordering::SeqCst)
             .is_err();
@@ -306,7 +313,7 @@ impl SharedMemoryChannel {
     pub fn abandon(&self) {
         self.memory.word(self.inbox, Word::Abandoned).store(1, Ordering::SeqCst);
         if self.has_message() || !self.unread.is_empty() {
-            self.memory.wipe_message(self.inbox, self.max_data());
+            self.memory.wipe_message(self.inbox, self.usable_data_len());
         }
     }
 

@@ -2,12 +2,13 @@
 
 /// The way in which a thread sleeps while it waits for a message in the shared memory.
 ///
-/// With a single caller, or with more callers than cores, both sides sleep on a futex, which has the cheapest
-/// wake-up. The woken thread then runs on any free core.
+/// A *caller* is a thread of the client with a request in flight. With a single caller, or with more callers
+/// than cores, both sides sleep on a futex, which has the cheapest wake-up. The woken thread then runs on any
+/// free core.
 ///
 /// With several callers but no more callers than cores, both sides sleep on the socket. The scheduler expects
-/// a thread that writes to a socket to sleep next, so it runs the woken thread on the waker's core. The other
-/// callers keep their cores.
+/// a thread that writes to a socket to sleep next, so it runs the woken thread on the waker's core. The woken
+/// thread thus doesn't take a core from another caller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WakePolicy {
     /// Sleep on the futex, and wake up on any free core.

@@ -17,8 +17,8 @@ impl SharedMemoryChannel {
     ///
     /// Returns `WouldBlock` if the peer doesn't read the previous message in time, `BrokenPipe` if the peer
     /// is gone, `InvalidData` if the peer claims to have read a message that wasn't sent, and the errors of
-    /// `send(2)`. After an error, [`Self::was_taken`] shows whether the peer has started
-    /// to read this message.
+    /// `send(2)`. After an error, [`Self::was_taken`] shows whether the peer has started to read this
+    /// message.
     pub fn write_all<'s>(&mut self, socket: impl Fn() -> Option<&'s Stream>, bytes: &[u8]) -> io::Result<()> {
         self.write(socket, [bytes, &[]], &[])
     }
@@ -37,13 +37,15 @@ impl SharedMemoryChannel {
         self.write(socket, [first, second], &[])
     }
 
-    /// Sends the concatenation of two slices as one message, and passes `data` through the data area.
+    /// Sends the concatenation of two slices as one message. `payload` goes through the data area, and may be
+    /// empty.
     pub(super) fn write<'s>(
         &mut self,
         socket: impl Fn() -> Option<&'s Stream>,
         [first, second]: [&[u8]; 2],
-        data: &[u8],
+        payload: &[u8],
     ) -> io::Result<()> {
+        // The length shares its control word with the flag `BY_SOCKET`, so it must stay below that bit.
         let len = match u32::try_from(first.len() + second.len()) {
             Ok(0) => return Ok(()),
             Ok(len @ ..BY_SOCKET) => len,
@@ -51,29 +53,32 @@ impl SharedMemoryChannel {
         };
 
         self.wait_for_free_outbox(&socket)?;
-        self.put_data(data)?;
+        self.put_payload(payload)?;
 
         if len as usize <= CAPACITY {
             self.memory.put(self.outbox, [first, second])?;
             return self.post(&socket, len);
         }
 
+        // The message is too long for the buffer. Post only its length, and send its content through the
+        // socket.
         self.post(&socket, len | BY_SOCKET)?;
         socket().ok_or(io::ErrorKind::BrokenPipe)?.write_both(first, second)
     }
 
-    /// Publishes a message to the reader. `len` includes the flag [`BY_SOCKET`] if the content isn't in the
-    /// shared memory.
-    fn post<'s>(&mut self, socket: impl Fn() -> Option<&'s Stream>, len: u32) -> io::Result<()> {
-        self.memory.word(self.outbox, Word::Len).store(len, Ordering::Relaxed);
+    /// Publishes a message to the reader. `len_and_flag` is the message's length, combined with [`BY_SOCKET`]
+    /// if the content isn't in the shared memory.
+    fn post<'s>(&mut self, socket: impl Fn() -> Option<&'s Stream>, len_and_flag: u32) -> io::Result<()> {
+        self.memory.word(self.outbox, Word::Len).store(len_and_flag, Ordering::Relaxed);
         self.memory.word(self.outbox, Word::WakePolicy).store(self.wake_policy.to_word(), Ordering::Relaxed);
         self.posted = self.posted.wrapping_add(1);
         self.memory.word(self.outbox, Word::Posted).store(self.posted, Ordering::SeqCst);
 
-        // If the reader abandons the channel concurrently, `SeqCst` ensures that one side wipes the message:
-        // either this load sees the flag, or the reader sees the message after setting the flag.
+        // A reader that has abandoned the channel won't wipe this message, so wipe it here. If the reader
+        // abandons it concurrently, `SeqCst` ensures that either this load sees the flag, or the reader sees
+        // the message.
         if self.memory.word(self.outbox, Word::Abandoned).load(Ordering::SeqCst) != 0 {
-            self.memory.wipe_message(self.outbox, self.max_data());
+            self.memory.wipe_message(self.outbox, self.usable_data_len());
         }
 
         self.wake_reader(socket)
@@ -85,7 +90,8 @@ impl SharedMemoryChannel {
         match reader_state.load(Ordering::SeqCst) {
             SLEEPS_ON_FUTEX => wake(self.memory.word(self.outbox, Word::Posted)),
             SLEEPS_ON_SOCKET => {
-                // The reader expects a wake byte only if the writer is the one who resets the state.
+                // Send a wake byte only if this side is the one that resets the state. Otherwise the reader
+                // has woken up on its own, and doesn't expect the byte.
                 let reset = reader_state.compare_exchange(
                     SLEEPS_ON_SOCKET,
                     AWAKE,
@@ -101,8 +107,8 @@ impl SharedMemoryChannel {
         Ok(())
     }
 
-    /// Waits until the peer has read the previous message. No wait is needed if
-    /// requests and replies alternate.
+    /// Waits until the peer has read the previous message. No wait is needed if requests and replies
+    /// alternate.
     fn wait_for_free_outbox<'s>(&self, socket: impl Fn() -> Option<&'s Stream>) -> io::Result<()> {
         let freed = self.memory.word(self.outbox, Word::Freed);
         if freed.load(Ordering::Acquire) == self.posted {
@@ -119,8 +125,8 @@ impl SharedMemoryChannel {
                 return Ok(());
             }
 
-            // An honest reader is at most one message behind. A hostile client could keep changing the count,
-            // which would make the node spin in this loop.
+            // An honest reader is at most one message behind, so reject any other count. A hostile client
+            // could otherwise keep changing the count, which would make the node spin in this loop.
             if freed_count != self.posted.wrapping_sub(1) {
                 return Err(io::ErrorKind::InvalidData.into());
             }

@@ -105,7 +105,12 @@ fn a_batch_has_a_limited_number_of_bytes() {
     let batcher = RequestBatcher::default();
     let leader = first(&batcher);
     let long = |len| Arc::new(BatchedRequest::new(vec![0; len], None, WaiterSet::default()));
-    lock(&batcher.queues[7].queue).waiting.extend([long(MAX_BYTES * 2), long(1), long(MAX_BYTES), long(1)]);
+    lock(&batcher.queues[7].queue).waiting.extend([
+        long(MAX_BATCH_LEN * 2),
+        long(1),
+        long(MAX_BATCH_LEN),
+        long(1),
+    ]);
     let taken = || {
         let mut leader = Batch::new(Some(&batcher.queues[7]));
         leader.take_waiting();
@@ -114,7 +119,11 @@ fn a_batch_has_a_limited_number_of_bytes() {
         taken
     };
     assert_eq!([taken(), taken(), taken(), taken()], [1, 1, 1, 1]);
-    lock(&batcher.queues[7].queue).waiting.extend([long(MAX_BYTES / 2), long(MAX_BYTES / 2), long(1)]);
+    lock(&batcher.queues[7].queue).waiting.extend([
+        long(MAX_BATCH_LEN / 2),
+        long(MAX_BATCH_LEN / 2),
+        long(1),
+    ]);
     assert_eq!([taken(), taken()], [2, 1]);
     drop(leader);
 }

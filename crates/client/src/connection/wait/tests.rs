@@ -51,7 +51,7 @@ fn timeouts_make_spinning_rare_until_one_succeeds() {
     peer.write_all(b"x").unwrap();
     assert_eq!(wait.start_request().reply_reader(&mut ours, &Request::Info).read(&mut [0; 9]).unwrap(), 1);
     assert_eq!(kind.penalty.load(Ordering::Relaxed), 1);
-    assert!(kind.should_spin());
+    assert!(kind.try_start_spin());
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn spinning_pauses_when_other_threads_take_the_core_repeatedly() {
     let score = || kind.score.load(Ordering::Relaxed);
     call_with_a_gap(&|| score() == GAP_SCORE);
     for _ in 0..100 {
-        assert!((0..GAP_SCORE).all(|_| kind.should_spin()), "gaps in a quarter of the calls don't count");
+        assert!((0..GAP_SCORE).all(|_| kind.try_start_spin()), "gaps in a quarter of the calls don't count");
         kind.record_gap(false);
     }
     for _ in 0..3 {
@@ -83,12 +83,12 @@ fn spinning_pauses_when_other_threads_take_the_core_repeatedly() {
     }
     let rests = || kind.skip.load(Ordering::Relaxed) == SKIPPED_AFTER_GAPS;
     call_with_a_gap(&rests);
-    assert!(!kind.should_spin());
+    assert!(!kind.try_start_spin());
 
     let other = SpinHistory::new();
     other.record_gap(true);
-    assert!(!other.should_spin(), "a full time slice counts at once");
-    assert_eq!((0..).take_while(|_| !other.should_spin()).count() + 1, SKIPPED_AFTER_GAPS as usize);
+    assert!(!other.try_start_spin(), "a full time slice counts at once");
+    assert_eq!((0..).take_while(|_| !other.try_start_spin()).count() + 1, SKIPPED_AFTER_GAPS as usize);
     other.record_gap(true);
     assert_eq!(other.skip.load(Ordering::Relaxed), SKIPPED_AFTER_SLICES, "a second one counts far more");
 }

@@ -3,8 +3,8 @@
 
 mod certificates;
 mod disk;
-mod inventory;
 mod metrics;
+mod objects_and_users;
 mod overview;
 mod problems;
 mod source;

@@ -12,7 +12,7 @@ use strongroom_text::CommandTarget;
 use strongroom_text::abbreviate;
 
 use super::problems::problems;
-use super::{inventory, metrics, overview};
+use super::{metrics, objects_and_users, overview};
 use crate::cluster::ClusterService;
 use crate::manager::faults::plans::{FaultScope, PlanError};
 use crate::manager::{ClusterManager, ManagerError};
@@ -57,10 +57,10 @@ impl Source for ManagerSource {
             Part::Timeline { seconds } => timeline.plots(*seconds, shared_state.measured_since(), epoch, now),
             Part::Calls(filter) => timeline.list(filter, epoch, now),
             Part::Objects { search, user, after, limit } => {
-                inventory::objects(service.cluster(), search, user.as_deref(), *after, *limit)
+                objects_and_users::objects(service.cluster(), search, user.as_deref(), *after, *limit)
             }
-            Part::Object(handle) => inventory::object(service.cluster(), *handle)?,
-            Part::Users => inventory::users(service.cluster()),
+            Part::Object(handle) => objects_and_users::object(service.cluster(), *handle)?,
+            Part::Users => objects_and_users::users(service.cluster()),
             Part::Plan => describe_plan(&manager, &service),
         })
     }

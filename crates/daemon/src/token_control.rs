@@ -1,4 +1,5 @@
-//! Restricts the control socket of a token's daemon to the requests that make sense in SoftHSM mode.
+//! Restricts the control socket of a daemon that serves a single SoftHSM token to the requests that make
+//! sense there.
 
 use std::sync::Arc;
 
@@ -7,8 +8,8 @@ use strongroom_daemon_control::{ControlRequest, ControlResponse, Handler, Reques
 use crate::monitoring::token_metrics::Exporter;
 use crate::requests::RequestHandler;
 
-/// A handler that rejects each request whose effect would be lost with the temporary home directory, or that
-/// would seal the token under that directory's root key.
+/// A handler that passes on only the allowed requests. The effects of the others would be lost with the
+/// daemon's temporary home directory, or would encrypt the token under that directory's root key.
 pub(crate) struct TokenControl {
     pub(crate) handler: RequestHandler,
     pub(crate) exporter: Arc<Exporter>,
@@ -16,7 +17,8 @@ pub(crate) struct TokenControl {
 
 impl Handler for TokenControl {
     fn handle(&self, request: ControlRequest) -> Result<ControlResponse, RequestError> {
-        // The daemon of `strongroom run` requests the status before it reads the saved metrics.
+        // Save the metrics now, because the daemon of `strongroom run` requests the status just before it
+        // reads them.
         if matches!(request, ControlRequest::Status) {
             self.exporter.save(&self.handler.manager);
         }

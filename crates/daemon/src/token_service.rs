@@ -1,5 +1,6 @@
-//! Serves one token in SoftHSM mode, as a cluster whose users and objects are stored in the token's
-//! directory. Everything else is in a temporary home directory.
+//! Serves one token in SoftHSM mode, in which Strongroom is a drop-in replacement for SoftHSM. The token is a
+//! cluster whose users and objects are stored in the token's directory. Everything else is in a temporary
+//! home directory.
 
 use std::fs::File;
 use std::path::Path;
@@ -68,13 +69,15 @@ impl TokenService {
         directory: &TokenDirectory,
         stop: Sender<()>,
     ) -> Result<Self, TokenServiceError> {
+        // Accept the weak keys and parameters that applications may use with SoftHSM.
         leniency::enable();
         files::skip_flushes();
         strongroom_crypto::enable_prepared_keys();
         process::keep_new_files_private();
-        // A failure is harmless, because the default limit is enough for hundreds of clients.
+        // Ignore a failure, because the default limit is enough for hundreds of clients.
         let _ = process::raise_limit_of_open_files();
-        logging::start(home, true, None)?;
+        let log_to_file = true;
+        logging::start(home, log_to_file, None)?;
 
         let is_writable = directory.is_writable();
         let storage = Storage::open(directory, is_writable)?;
@@ -159,8 +162,8 @@ impl TokenService {
         self.host.storage.imported()?.warning()
     }
 
-    /// Makes the nodes apply the rules of the `standard` profile from now on, because a twin builds on those
-    /// rules.
+    /// Makes the nodes apply the rules of the `standard` profile from now on. Call this when a client uses
+    /// the token as a twin (an imitation of another device), because a twin builds on those rules.
     pub fn expect_twin(&self) {
         self.host.has_twin.store(true, Ordering::Relaxed);
     }

@@ -1,4 +1,5 @@
-//! Errors of a token's daemon. Only the errors that mean real corruption advise the user to delete anything.
+//! Errors of the daemon that serves a token in SoftHSM mode. Only the errors that mean real corruption advise
+//! the user to delete anything.
 
 use std::io;
 
@@ -16,7 +17,7 @@ pub enum TokenServiceError {
     /// The token's store or key is corrupt or missing.
     #[error("{0}; restore the token from a copy, or delete it")]
     Damaged(String),
-    /// The files that Strongroom has added to a token that SoftHSM wrote are corrupt or missing.
+    /// SoftHSM wrote the token, and the files that Strongroom has added to it are corrupt or missing.
     #[error(
         "{0}; restore the files strongroom.* from a copy, or move them away to get the token as SoftHSM left it"
     )]
@@ -43,7 +44,7 @@ pub enum TokenServiceError {
 
 impl TokenServiceError {
     /// Attributes corruption to the files that Strongroom has added, rather than to SoftHSM's own files.
-    pub(super) fn in_addition(self) -> Self {
+    pub(super) fn in_added_files(self) -> Self {
         match self {
             Self::Damaged(cause) => Self::DamagedAddition(cause),
             other => other,
@@ -57,7 +58,8 @@ impl From<Error> for TokenServiceError {
     }
 }
 
-// A store's own messages advise restoring a backup. A token has no backups, so only the causes are kept.
+// A store's error messages advise restoring a backup, but a token has no backups. So this conversion keeps
+// only the cause of each error.
 impl From<StoreError> for TokenServiceError {
     fn from(error: StoreError) -> Self {
         match error {

@@ -1,6 +1,8 @@
 //! Serves a token that SoftHSM wrote, from a cluster in memory. Public objects are loaded at the start, and
-//! private objects once the user's PIN is known. Each commit is saved in the token's [`Overlay`], so that
-//! SoftHSM's own files are never changed.
+//! private objects once the user's PIN is known.
+//!
+//! SoftHSM's own files are never changed. Instead, each commit is saved in the token's [`Overlay`], the file
+//! `strongroom.changes` beside them.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::PathBuf;
@@ -25,7 +27,7 @@ use super::{TokenServiceError, uninitialized, user_name};
 /// The lowest handle for objects that a node creates. The handles of SoftHSM's objects are lower, and are
 /// derived from the objects' IDs, so that they are the same in each daemon.
 const FIRST_NEW_HANDLE: u64 = 1 << 30;
-/// The name that warnings use for an object in the overlay that another key has encrypted.
+/// What warnings print in place of a name for an object in the overlay that was encrypted with another key.
 const UNREADABLE_CHANGE: &str =
     "one in strongroom.changes: restore the earlier token.object, or move that file away";
 const UNPROTECTED_COPY: &str =
@@ -44,11 +46,13 @@ pub(crate) struct ImportedToken {
 
 struct State {
     overlay: Overlay,
+    /// The copy of the token that an earlier version of Strongroom has left, until it's migrated.
     copy: Option<UnprotectedCopy>,
-    /// The stamps of SoftHSM's files when they were read, for detecting changes.
+    /// The stamps (file metadata) of SoftHSM's files when they were read, for detecting changes.
     stamps: Vec<(PathBuf, Option<Stamp>)>,
     /// The keys that each role's PIN has decrypted.
     keys: BTreeMap<Role, Keys>,
+    /// The ID in the overlay of each object that was loaded into the cluster.
     ids: HashMap<Handle, ObjectId>,
     /// The objects whose next commit only loads them into the cluster, and must not be saved in the overlay.
     loading: HashSet<Handle>,
@@ -59,12 +63,13 @@ struct State {
 impl ImportedToken {
     /// Reads SoftHSM's files and the overlay. Nothing is decrypted yet.
     pub(super) fn read(directory: &TokenDirectory) -> Result<Arc<Self>, TokenServiceError> {
-        let stamps = stamps(directory);
+        let stamps = read_stamps(directory);
         let token =
             Token::read(directory.path())?.ok_or_else(|| TokenError::NoToken(directory.path().into()))?;
         let mut overlay =
-            Overlay::open(token).map_err(|error| TokenServiceError::from(error).in_addition())?;
-        let copy = UnprotectedCopy::read(directory, &mut overlay).map_err(TokenServiceError::in_addition)?;
+            Overlay::open(token).map_err(|error| TokenServiceError::from(error).in_added_files())?;
+        let copy =
+            UnprotectedCopy::read(directory, &mut overlay).map_err(TokenServiceError::in_added_files)?;
 
         let state = State {
             skipped: overlay.unreadable().map(str::to_owned).collect(),
@@ -110,8 +115,8 @@ impl ImportedToken {
         };
         let cluster = Cluster::create(store, &options, &SealingKey::generate(), clock, HashCost::Fast)?;
 
-        // Skip a random number of handles, because a client may still have the handle of an object that an
-        // earlier daemon has deleted.
+        // Skip a random number of handles. A client may still have the handle of an object that an earlier
+        // daemon has deleted, and that handle should not refer to a new object.
         cluster.set_next_handle(last_handle + 1 + u64::from(u16::from_le_bytes(random::bytes())))?;
 
         let token = Arc::clone(self);
@@ -130,11 +135,12 @@ impl ImportedToken {
             return Ok(());
         }
 
-        let Some(keys) = state.open(&self.directory, role, pin) else { return Ok(()) };
+        let Some(keys) = state.unlock_and_migrate(&self.directory, role, pin) else { return Ok(()) };
         state.overlay.remove_retired_pins();
 
-        // Derive the masking key from what the PIN decrypts. Tickets are then valid in each daemon that has
-        // received the PIN, and can't be forged without the PIN.
+        // At the first unlock, derive the cluster's masking key from the keys that the PIN has decrypted.
+        // Login tickets depend on the masking key, so they are then valid in each daemon that has received
+        // the PIN, and can't be forged without the PIN.
         if state.keys.is_empty() {
             cluster.masking_keys().adopt(&keys.derive("masking").to_bytes(), &Default::default())?;
         }
@@ -152,7 +158,7 @@ impl ImportedToken {
 
     /// Returns whether the token's files still have the content that the cluster was loaded from.
     pub(super) fn is_current(&self) -> bool {
-        let stamps = stamps(&self.directory);
+        let stamps = read_stamps(&self.directory);
         let mut state = self.state.lock();
         if stamps != state.stamps {
             match Token::read(self.directory.path()) {
@@ -217,7 +223,7 @@ impl ImportedToken {
 impl State {
     /// Returns the keys that a PIN decrypts, or `None` if the PIN is wrong. The first correct PIN also
     /// migrates an unprotected copy into the overlay.
-    fn open(&mut self, directory: &TokenDirectory, role: Role, pin: &[u8]) -> Option<Keys> {
+    fn unlock_and_migrate(&mut self, directory: &TokenDirectory, role: Role, pin: &[u8]) -> Option<Keys> {
         let keys = self.overlay.unlock(role, pin);
         let Some(copy) = &self.copy else { return keys };
         if !self.keys.is_empty() {
@@ -234,6 +240,8 @@ impl State {
     /// Assigns a handle to an object that is about to be loaded. If the handles of two IDs collide, the later
     /// object gets the next free handle.
     fn start_loading(&mut self, id: ObjectId) -> Handle {
+        // An ID is either a hash, for SoftHSM's objects, or the handle that a node once assigned. A hash is
+        // mapped into the lower half of the reserved handles, which leaves room for collisions.
         let mut handle = Handle(if id.is_hash() { 1 + id.0 % (FIRST_NEW_HANDLE / 2) } else { id.0 });
         while *self.ids.entry(handle).or_insert(id) != id {
             handle.0 += 1;
@@ -285,6 +293,7 @@ impl State {
                 return Err(Error::new(ReturnCode::FUNCTION_NOT_SUPPORTED, message));
             }
             (RecordKey::User(role, _), Some(Record::User(user))) => {
+                // The epoch changes with the PIN, so an equal epoch means that there is no new PIN to save.
                 if self.overlay.epoch(*role) == Some(user.epoch) {
                     return Ok(None);
                 }
@@ -300,8 +309,8 @@ impl State {
         self.ids.get(&handle).copied().unwrap_or(ObjectId(handle.0))
     }
 
-    /// Encrypts a role's keys under its new PIN. If the user's keys aren't known, the SO's keys are used
-    /// instead, unless that would make some objects unreadable.
+    /// Encrypts a role's keys under its new PIN. If the user's keys aren't known, the keys of the security
+    /// officer (SO) are used instead, unless that would make some objects unreadable.
     fn seal_keys(&self, role: Role, user: &User) -> Result<Pin> {
         let keys = self
             .keys
@@ -331,6 +340,6 @@ fn normalize(mut attributes: Attributes) -> Attributes {
     attributes.with(A::TOKEN, true)
 }
 
-fn stamps(directory: &TokenDirectory) -> Vec<(PathBuf, Option<Stamp>)> {
+fn read_stamps(directory: &TokenDirectory) -> Vec<(PathBuf, Option<Stamp>)> {
     directory.softhsm_files().into_iter().map(|file| (file.clone(), files::stamp(&file).ok())).collect()
 }

@@ -1,8 +1,8 @@
 //! Migrates the unprotected copy of a token that SoftHSM wrote.
 //!
 //! Strongroom at commit a2c6157c served such a token by copying it into a whole cluster, whose root key was
-//! stored in the clear. The migration turns the differences between that copy and SoftHSM's files into the
-//! token's [`Overlay`], and then deletes the copy.
+//! stored in the clear. The migration saves the differences between that copy and SoftHSM's files in the
+//! token's [`Overlay`] (the file with Strongroom's changes), and then deletes the copy.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -18,13 +18,13 @@ use strongroom_softhsm_files::{TokenDirectory, files};
 
 use super::{TokenServiceError, open_in_memory, user_name};
 
-/// The context from which the user's placeholder password was derived while the private objects weren't
-/// copied yet.
-const ENCRYPTED: &str = "softhsm import: encrypted";
-/// The context from which a role's placeholder password was derived while that role's PIN was unknown.
-const UNCLAIMED: &str = "softhsm import: unclaimed";
-/// The maximum size of the file that lists the copied objects, in bytes.
-const MAX_MARKER: usize = 64 * 1024 * 1024;
+/// The key derivation context of the user's placeholder password, while the private objects weren't copied
+/// yet.
+const ENCRYPTED_CONTEXT: &str = "softhsm import: encrypted";
+/// The key derivation context of a role's placeholder password, while that role's PIN was unknown.
+const UNCLAIMED_CONTEXT: &str = "softhsm import: unclaimed";
+/// The maximum size of the file that lists the copied objects.
+const MAX_MARKER_LEN: usize = 64 * 1024 * 1024;
 /// The attributes that were recomputed for the copy. No client can change them, so they are ignored in
 /// comparisons.
 const COMPUTED: [A; 11] = [
@@ -75,21 +75,23 @@ impl UnprotectedCopy {
             }
         }
 
+        // If the user's PIN was removed in the copy, remove it in the overlay too.
         if !users.contains_key(&Role::CryptoUser) && overlay.epoch(Role::CryptoUser).is_some() {
             overlay.stage_if_absent(vec![Edit::SetPin(Role::CryptoUser, None)]);
         }
 
-        let is_complete = !users.values().any(|user| has_placeholder(user, &root, ENCRYPTED));
+        let has_private_objects = !users.values().any(|user| has_placeholder(user, &root, ENCRYPTED_CONTEXT));
         users.retain(|_, user| {
-            !has_placeholder(user, &root, ENCRYPTED) && !has_placeholder(user, &root, UNCLAIMED)
+            !has_placeholder(user, &root, ENCRYPTED_CONTEXT)
+                && !has_placeholder(user, &root, UNCLAIMED_CONTEXT)
         });
 
         let (private, public): (Vec<_>, Vec<_>) =
             objects.into_iter().partition(|object| object.bool(A::PRIVATE) == Some(true));
-        let marker = files::read(&directory.import_marker(), MAX_MARKER)?;
+        let marker = files::read(&directory.import_marker(), MAX_MARKER_LEN)?;
         let copied = String::from_utf8_lossy(&marker).lines().map(str::to_owned).collect();
 
-        let copy = Self { copied, private: if is_complete { Some(private) } else { None }, users };
+        let copy = Self { copied, private: if has_private_objects { Some(private) } else { None }, users };
         overlay.stage_if_absent(copy.differences(overlay, &public, None));
         Ok(Some(copy))
     }
@@ -120,6 +122,8 @@ impl UnprotectedCopy {
         for (&other, user) in &self.users {
             let sealed = overlay.seal_pin(other, &keys, &user.password, user.epoch)?;
             if other != role {
+                // The other role's PIN may or may not have changed in the copy. A tentative PIN leaves
+                // SoftHSM's PIN valid too, until a login uses one of them.
                 edits.push(Edit::SetPin(other, Some(sealed.tentative())));
             } else if is_changed_pin {
                 edits.push(Edit::SetPin(role, Some(sealed)));
@@ -135,7 +139,7 @@ impl UnprotectedCopy {
         overlay.unlock(role, pin)
     }
 
-    /// Deletes a token's copy. The key goes first, because the other files are harmless without it.
+    /// Deletes a token's copy. The key is deleted first, because the other files are harmless without it.
     pub(super) fn delete(directory: &TokenDirectory) -> io::Result<()> {
         [directory.key(), directory.store(), directory.import_marker()].iter().try_for_each(fs::remove_file)
     }
@@ -148,8 +152,8 @@ impl UnprotectedCopy {
             unmatched.entry(label_and_id(copy)).or_default().push(copy);
         }
 
-        // An original without an unchanged copy was deleted or modified, unless SoftHSM has added it since
-        // the copy.
+        // Delete each original that has no unchanged copy, because it was deleted or modified in the copy.
+        // Keep an original that was never copied, because SoftHSM has added it since.
         let mut edits = Vec::new();
         for (id, original) in overlay.softhsm_objects(keys) {
             let copy = original.and_then(|original| {
@@ -185,7 +189,7 @@ fn is_password(given: &[u8], user: &User) -> bool {
 }
 
 /// Returns whether `copy` is an unchanged copy of SoftHSM's object `original`. A false negative only wastes
-/// space.
+/// space, because the overlay then stores the copy in place of the original.
 fn is_copy(copy: &Attributes, original: &Attributes) -> bool {
     let is_ec_key = copy.contains(A::EC_PARAMS);
     copy.iter().all(|(attribute, value)| match (value, original.get(attribute)) {

@@ -1,5 +1,6 @@
-//! Stores the users and objects of a token in SoftHSM mode. A token that Strongroom has created has a store
-//! of its own. A token that SoftHSM wrote is served from SoftHSM's files, with an overlay for changes.
+//! Stores the users and objects of a token in SoftHSM mode, in which Strongroom is a drop-in replacement for
+//! SoftHSM. A token that Strongroom has created has a store of its own. A token that SoftHSM wrote is
+//! *imported*: it's served from SoftHSM's files, and its changes are saved in a separate file.
 
 mod error;
 mod imported;
@@ -26,7 +27,7 @@ use crate::manager::inspection::object_summary;
 
 /// The storage of a token, depending on which program has created the token.
 pub(crate) enum Storage {
-    Strongroom { store: Arc<TokenStore>, root: Box<SealingKey>, is_new: bool },
+    Strongroom { store: Arc<TokenStore>, root_key: Box<SealingKey>, is_new: bool },
     SoftHsm(Arc<ImportedToken>),
 }
 
@@ -38,10 +39,10 @@ impl Storage {
         }
 
         let is_new = is_writable && !directory.has_token() && !has_cluster(directory);
-        let (file, root) = if is_new { create_files(directory)? } else { open_files(directory)? };
+        let (file, root_key) = if is_new { create_files(directory)? } else { open_files(directory)? };
         Ok(Self::Strongroom {
             store: Arc::new(TokenStore { file, is_writable }),
-            root: Box::new(root),
+            root_key: Box::new(root_key),
             is_new,
         })
     }
@@ -61,10 +62,10 @@ impl Storage {
         clock: Arc<dyn Clock>,
     ) -> Result<Cluster, TokenServiceError> {
         Ok(match self {
-            Self::Strongroom { root, is_new: true, .. } => {
-                Cluster::create(store, &uninitialized(), root, clock, HashCost::Fast)?
+            Self::Strongroom { root_key, is_new: true, .. } => {
+                Cluster::create(store, &uninitialized(), root_key, clock, HashCost::Fast)?
             }
-            Self::Strongroom { root, .. } => Cluster::open(store, root, clock, HashCost::Fast)?,
+            Self::Strongroom { root_key, .. } => Cluster::open(store, root_key, clock, HashCost::Fast)?,
             Self::SoftHsm(token) => token.create_cluster(store, clock)?,
         })
     }
@@ -93,7 +94,8 @@ impl Storage {
 ///
 /// [`TokenServiceError`] if the token is corrupt or missing.
 pub fn token_objects(directory: &TokenDirectory) -> Result<Vec<ObjectSummary>, TokenServiceError> {
-    let storage = Storage::open(directory, false)?;
+    let is_writable = false;
+    let storage = Storage::open(directory, is_writable)?;
     let cluster = storage.open_cluster(storage.store(), Arc::new(SystemClock))?;
 
     Ok(cluster.read(|state| {
@@ -103,9 +105,9 @@ pub fn token_objects(directory: &TokenDirectory) -> Result<Vec<ObjectSummary>, T
 
 /// Opens a copy of a token's store in memory, so that the file isn't changed. Also returns the root key.
 fn open_in_memory(directory: &TokenDirectory) -> Result<(Cluster, SealingKey), TokenServiceError> {
-    let (file, root) = open_files(directory)?;
+    let (file, root_key) = open_files(directory)?;
     let copy = Arc::new(MemoryStore::from_snapshot(file.load()?));
-    Ok((Cluster::open(copy, &root, Arc::new(SystemClock), HashCost::Fast)?, root))
+    Ok((Cluster::open(copy, &root_key, Arc::new(SystemClock), HashCost::Fast)?, root_key))
 }
 
 /// Returns whether a token's store has any commit. A daemon that was killed early leaves an empty store.
@@ -125,8 +127,8 @@ fn create_files(directory: &TokenDirectory) -> Result<(FileStore, SealingKey), T
 }
 
 fn open_files(directory: &TokenDirectory) -> Result<(FileStore, SealingKey), TokenServiceError> {
-    let root = SealingKey::from_bytes(directory.read_key()?).map_err(|_| ClusterError::OtherRoot)?;
-    Ok((FileStore::open(&directory.store())?, root))
+    let root_key = SealingKey::from_bytes(directory.read_key()?).map_err(|_| ClusterError::OtherRoot)?;
+    Ok((FileStore::open(&directory.store())?, root_key))
 }
 
 /// Returns the options for the cluster of a token that isn't initialized yet.

@@ -1,10 +1,10 @@
-//! The store of a token, which may be read-only, or disappear while it's in use.
+//! The store of a token in SoftHSM mode. Its file may be read-only, or disappear while it's in use.
 
 use strongroom_cluster::is_bookkeeping;
 use strongroom_store::{FileStore, Revision, Snapshot, Store, StoreError, Write};
 
-/// A file store that keeps the cluster's bookkeeping commits in memory, so that merely reading a token never
-/// changes its files.
+/// A file store that doesn't write the cluster's bookkeeping commits, such as those at startup and at
+/// logouts. They are kept in memory, so that merely reading a token never changes its files.
 pub(crate) struct TokenStore {
     pub(crate) file: FileStore,
     pub(crate) is_writable: bool,

@@ -10,16 +10,16 @@ pub(crate) const ACCEPT_STORE: &str = "accept a store that doesn't match its com
 /// A control request that changes data or access, as the audit logs describe it.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct AuditedRequest {
-    /// The cluster whose logs get the record, or `None` for the logs of all clusters.
+    /// The cluster whose logs receive the record, or `None` for the logs of all clusters.
     pub(crate) cluster: Option<String>,
     /// The requested action as an infinitive phrase, such as "add a node".
     description: String,
-    /// Whether the request's handler records a success itself, with a specific opcode.
+    /// Whether the request's handler writes a more specific audit record itself when it succeeds.
     has_own_record: bool,
 }
 
 impl AuditedRequest {
-    /// Describes a request, or returns `None` if the request isn't audited here.
+    /// Describes a request. Returns `None` if the request needs no record, or is audited elsewhere.
     #[rustfmt::skip]
     pub(crate) fn new(request: &ControlRequest) -> Option<Self> {
         use ControlRequest as R;
@@ -54,8 +54,9 @@ impl AuditedRequest {
             R::SeedKms(_) => Self::without_own_record(None, "create the KMS keys of a seed file"),
             R::Invite => Self::without_own_record(None, "invite a machine"),
             R::DeleteUnserved { cluster } => Self::without_own_record(None, format!("delete the unserved cluster {cluster}")),
-            // A new cluster's log starts with a record of the creation. Faults also come from the console and
-            // from remote clients, so the manager records faults itself.
+            // The following requests are audited elsewhere. A new cluster's log starts with a record of its
+            // creation. The manager records faults itself, because they also come from the console and from
+            // remote clients.
             | R::CreateCluster(_) | R::CreateLabeledCluster { .. } | R::CreateClusterWithOfficers { .. }
             | R::Fault { .. } | R::FaultPlan { .. }
             // The remaining requests change neither data nor who has access.
@@ -71,12 +72,14 @@ impl AuditedRequest {
     }
 
     /// Returns the audit record for the request's outcome, or `None` if the handler has already written one.
-    pub(crate) fn record(&self, has_succeeded: bool) -> Option<OwnerAction> {
-        match (has_succeeded, self.has_own_record) {
-            (true, true) => None,
-            (true, false) => Some(OwnerAction::Other(self.description.clone())),
-            (false, _) => Some(OwnerAction::Failed(self.description.clone())),
+    pub(crate) fn audit_record(&self, has_succeeded: bool) -> Option<OwnerAction> {
+        if !has_succeeded {
+            return Some(OwnerAction::Failed(self.description.clone()));
         }
+        if self.has_own_record {
+            return None;
+        }
+        Some(OwnerAction::Other(self.description.clone()))
     }
 
     fn for_backup(command: &BackupCommand) -> Option<Self> {

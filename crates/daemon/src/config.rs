@@ -28,7 +28,7 @@ pub(crate) struct Config {
     /// The schedule and the retention of backups.
     #[serde(default)]
     pub(crate) backups: BackupPolicy,
-    /// The command that prints the root keys.
+    /// The command that prints the root keys, if they aren't stored in the home directory.
     pub(crate) root_keys: Option<KeyCommand>,
     /// The retention of audit logs.
     #[serde(default)]
@@ -36,7 +36,8 @@ pub(crate) struct Config {
     /// The TCP addresses of nodes.
     #[serde(default)]
     pub(crate) network: Network,
-    /// Whether fault plans may be loaded, and whether the capacity of nodes may be limited.
+    /// Whether fault plans may be loaded, and whether the capacity of nodes may be limited. Both are for
+    /// tests.
     #[serde(default)]
     pub(crate) fault_plans: bool,
     /// Whether passwords are hashed at the lowest cost, which is only for tests.
@@ -79,15 +80,15 @@ pub enum ConfigError {
 }
 
 impl Config {
-    /// Reads and validates a configuration file. A file with secrets must be private.
+    /// Reads and validates a configuration file. Fails if the file has secrets and other users can access it.
     pub(crate) fn read(file: &Path) -> Result<Self, ServeError> {
-        let in_file = |problem| ServeError::Config { file: file.to_owned(), problem };
+        let with_file_name = |problem| ServeError::Config { file: file.to_owned(), problem };
 
-        let mut config = Self::parse_file(file).map_err(in_file)?;
+        let mut config = Self::parse_file(file).map_err(with_file_name)?;
         if config.has_secrets() {
             check_secret_file(file)?;
         }
-        config.validate().map_err(in_file)?;
+        config.validate().map_err(with_file_name)?;
 
         // A relative path is resolved against the configuration file's directory, unless it exists in the
         // daemon's working directory.
@@ -128,8 +129,8 @@ impl Config {
             self.backups.bucket.as_ref().is_some_and(|bucket| bucket.secret_access_key.is_some());
         let has_aws_credentials = self.aws.as_ref().is_some_and(|aws| !aws.api.credentials.is_empty());
 
-        // The command for the root keys counts as a secret, because anyone who can change it can get the
-        // keys.
+        // The command for the root keys counts as a secret, because anyone who can change the command can
+        // obtain the keys. `[xks]` always contains a password.
         has_bucket_key || has_aws_credentials || self.xks.is_some() || self.root_keys.is_some()
     }
 }

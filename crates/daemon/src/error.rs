@@ -28,7 +28,7 @@ pub enum ServeError {
     /// The AWS APIs can't be served.
     #[error(transparent)]
     Aws(#[from] AwsError),
-    /// The XKS proxy can't be served.
+    /// The external key store (XKS) proxy can't be served.
     #[error(transparent)]
     Xks(#[from] XksError),
 }

@@ -1,10 +1,11 @@
 //! The daemon, which serves the clusters of a home directory.
 //!
-//! [`serve`] implements `strongroom serve`, and [`TokenService`] serves a single token in SoftHSM mode. Both
-//! assemble the following layers, each of which depends only on those listed after it:
+//! [`serve`] implements `strongroom serve`. [`TokenService`] serves a single token in SoftHSM mode, in which
+//! Strongroom is a drop-in replacement for SoftHSM. Both assemble the following layers, each of which depends
+//! only on those listed after it:
 //!
 //! - `token`: the storage of a token in SoftHSM mode
-//! - `aws` and `monitoring`: the AWS APIs; the console and the metrics
+//! - `aws` and `monitoring`: the AWS APIs, the console and the metrics
 //! - `recovery`: backups, restores, repairs and the rotation of root keys
 //! - `manager`: all clusters of a home directory
 //! - `cluster`: one cluster, with its nodes and their addresses

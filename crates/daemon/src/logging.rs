@@ -16,8 +16,8 @@ use tracing_subscriber::filter::{LevelFilter, ParseError};
 const FILTER_VARIABLE: &str = "STRONGROOM_LOG";
 const DEFAULT_FILTER: &str = "info";
 
-/// Log targets of version 0.2, which existing filters may still name, and their replacements. A target also
-/// selects all targets that it's a prefix of, so `strongroom_server` must come after its submodules.
+/// Log targets of version 0.2, which existing filters may still name, and their replacements. The names are
+/// replaced as substrings in this order, so `strongroom_server` must come after its submodules.
 const RENAMED_TARGETS: [(&str, &str); 8] = [
     ("strongroom_server::audit", "strongroom_daemon_audit"),
     ("strongroom_server::backups", "strongroom_daemon_backups"),
@@ -50,22 +50,24 @@ enum FilterError {
 pub(crate) fn start(
     home: &Home,
     to_file: bool,
-    configured: Option<&str>,
+    configured_filter: Option<&str>,
 ) -> Result<Option<LogFile>, HomeError> {
     let from_environment = std::env::var(FILTER_VARIABLE).ok().filter(|value| !value.is_empty());
-    let (filter, problem) = parse_filter(from_environment.as_deref().or(configured).unwrap_or_default());
+    let (filter, problem) =
+        parse_filter(from_environment.as_deref().or(configured_filter).unwrap_or_default());
 
     let subscriber = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(false)
-        // By default, a failure to write a line is reported to standard error. If that write fails too, as it
-        // does on a full disk, the daemon panics.
+        // Ignore failures to write a line. By default they are reported to standard error, and the daemon
+        // would panic if that write failed too, as it does on a full disk.
         .log_internal_errors(false);
     let file = if to_file { Some(LogFile::open(home.log())?) } else { None };
     let started = match file.clone() {
         Some(file) => subscriber.with_writer(move || file.clone()).try_init(),
         None => subscriber.with_writer(io::stderr).try_init(),
     };
+    // Initialization fails if the process already has a logger.
     if started.is_err() {
         return Ok(file);
     }
@@ -79,7 +81,7 @@ pub(crate) fn start(
 }
 
 /// Parses a log filter. A mistake must not keep the daemon from starting, so this function always returns a
-/// usable filter, along with the mistake if there is one.
+/// usable filter, along with the error if there is one.
 fn parse_filter(filter: &str) -> (EnvFilter, Option<FilterError>) {
     let mut filter = filter.to_owned();
     for (old, new) in RENAMED_TARGETS {
@@ -87,9 +89,10 @@ fn parse_filter(filter: &str) -> (EnvFilter, Option<FilterError>) {
     }
 
     let directives = filter.split(',').map(str::trim).filter(|directive| !directive.is_empty());
-    let mut directives: Vec<String> = directives.map(with_level_name).collect();
+    let mut directives: Vec<String> = directives.map(normalize_level).collect();
 
-    // `EnvFilter` treats an unknown word as a target, and would then log nothing else.
+    // `EnvFilter` treats an unknown word as a target, and would log nothing but that target. Add the default
+    // level in that case, so that a misspelled level doesn't silence the log.
     let has_unknown_word = directives.iter().any(|directive| is_unknown_word(directive));
     if has_unknown_word || directives.is_empty() {
         directives.push(DEFAULT_FILTER.to_owned());
@@ -104,7 +107,7 @@ fn parse_filter(filter: &str) -> (EnvFilter, Option<FilterError>) {
 
 /// Replaces the level at the end of a directive with the spelling that `EnvFilter` knows, such as `warn` for
 /// `WARNING`.
-fn with_level_name(directive: &str) -> String {
+fn normalize_level(directive: &str) -> String {
     let (target, level) = directive.split_at(directive.rfind('=').map_or(0, |at| at + 1));
     format!("{target}{}", Level::parse(level).map_or(level, |level| level.name()))
 }

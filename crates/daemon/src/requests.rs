@@ -1,4 +1,4 @@
-//! Dispatches each request of the control socket to the part of the daemon that handles it.
+//! Dispatches each request from the control socket to the component of the daemon that handles it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,13 +13,14 @@ use crate::aws::{Aws, SeedingError};
 use crate::manager::ClusterManager;
 use crate::manager::apis::ApiHost;
 use crate::manager::faults::plans::FaultScope;
+use crate::manager::slots::SlotUpdate;
 use crate::monitoring::Monitors;
 use crate::recovery::{Recovery, backup_command, retry_unavailable};
 
 /// Handles the requests of the control socket, and records them in the audit logs.
 pub(crate) struct RequestHandler {
     pub(crate) manager: Arc<ClusterManager>,
-    /// The AWS APIs, or `None` in SoftHSM mode.
+    /// The AWS APIs, or `None` in the daemon of a single SoftHSM token.
     pub(crate) aws: Option<Arc<Aws>>,
     /// Whether the AWS APIs also accept HTTPS.
     pub(crate) serves_https: bool,
@@ -57,7 +58,7 @@ impl RequestHandler {
             Request::AuditHeads => Response::AuditHeads(manager.audit_heads()),
             Request::AuditKey => Response::AuditKey(manager.audit_key().into_bytes()),
             Request::Shutdown => {
-                // Sending fails only if the daemon is already stopping.
+                // Ignore an error. Sending fails only if the daemon is already stopping.
                 let _ = self.stop.send(());
                 Response::Ending { pid: std::process::id() }
             }
@@ -85,7 +86,7 @@ impl RequestHandler {
             }
 
             // Slots, and the files that commands write.
-            Request::Slots => Response::Slots(manager.record_slots(true)),
+            Request::Slots => Response::Slots(manager.record_slots(SlotUpdate::Allocate)),
             Request::SetHidden { cluster, is_hidden } => {
                 manager.set_hidden(&cluster, is_hidden)?;
                 Response::Done
@@ -215,7 +216,7 @@ impl RequestHandler {
 
     /// Records the outcome of a request in the audit logs of the clusters that the request affects.
     fn audit(&self, request: &AuditedRequest, has_succeeded: bool) {
-        let Some(action) = request.record(has_succeeded) else { return };
+        let Some(action) = request.audit_record(has_succeeded) else { return };
 
         for service in self.manager.services() {
             let name = service.cluster().name();

@@ -27,17 +27,17 @@ use crate::recovery::{maintain_archives, retry_unavailable, run_scheduled_backup
 use crate::requests::RequestHandler;
 use crate::{ServeError, logging, process, temporary};
 
-/// The environment variable that sets `allow_hsm1`. It exists because users have no configuration file for
-/// the daemons of `run`, `explore` and the test kits.
+/// The environment variable that sets `allow_hsm1` in `[aws]`. It exists because users can't write a
+/// configuration file for the temporary daemons of `run`, `explore` and the test kits.
 const ALLOW_HSM1: &str = "STRONGROOM_ALLOW_HSM1";
 /// How often the daemon checks whether the schedule calls for a backup.
 const BACKUP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the revisions of the stores are saved in the inventory. They are also saved with each backup,
-/// and at shutdown.
+/// How often the stores' revisions are saved in the inventory, where they reveal a later rollback. They are
+/// also saved with each backup, and at shutdown.
 const INVENTORY_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the daemon retries the clusters and APIs that are unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// How often events that no request has caused, such as a clock jump, are marked in the timelines.
+/// How often events that no request has caused, such as a clock jump, are added to the console's timelines.
 const TIMELINE_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the daemon checks that its home directory still exists.
 const HOME_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -123,7 +123,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     start_background_threads(&manager, config.audit.retention_days, stop_sender)
         .map_err(|error| HomeError::io("start a thread for", home.path(), error))?;
 
-    // Receiving fails only if the control server is gone, which is a reason to stop too.
+    // Wait for a reason to stop. Receiving fails only if all senders are gone, which is such a reason too.
     let _ = stop_receiver.recv();
     tracing::info!("stopping");
     drop(control);
@@ -202,7 +202,7 @@ fn start_manager(
         xks_login: config.xks.as_ref().map(XksConfig::login),
     };
     let start_options = StartOptions {
-        policy: mem::take(&mut config.backups),
+        backup_policy: mem::take(&mut config.backups),
         network: mem::take(&mut config.network),
         hash_cost,
         key_source: KeySource::choose(config.root_keys.take()),
@@ -218,8 +218,8 @@ fn start_manager(
         manager.audit(&cluster, &OwnerAction::Other(ACCEPT_STORE.to_owned()));
     }
 
-    // `strongroom up` and `run`, which log to a file, are for tests and always allow fault plans. `serve` may
-    // hold keys that matter, so its configuration must opt in.
+    // The daemons that `strongroom up` and `run` start log to a file. They are for tests, so they always
+    // allow fault plans. `serve` may hold keys that matter, so its configuration must opt in.
     manager.allow_plans(options.log_to_file || config.fault_plans);
     Ok(manager)
 }
@@ -248,7 +248,7 @@ fn start_background_threads(
     audit_retention_days: u32,
     stop: Sender<()>,
 ) -> io::Result<()> {
-    // Archives have their own thread, so that a slow bucket doesn't delay backups.
+    // Maintain the archives in a separate thread, so that a slow S3 bucket doesn't delay new backups.
     spawn_periodic("backups", BACKUP_CHECK_INTERVAL, manager, run_scheduled_backups)?;
     spawn_periodic("images", BACKUP_CHECK_INTERVAL, manager, maintain_archives)?;
 
@@ -306,7 +306,8 @@ fn follow_machines(manager: &Arc<ClusterManager>) -> io::Result<()> {
             thread::sleep(if quick_polls_left > 0 { FOLLOW_INTERVAL / QUICK_POLLS } else { FOLLOW_INTERVAL });
             let Some(manager) = manager.upgrade() else { return };
 
-            // A machine that has received one part of an archive requests the next part soon.
+            // Poll faster after sending a piece of an archive, because the other machine will soon request
+            // the next piece.
             let is_copying = manager.follow_machines(&mut state);
             quick_polls_left = if is_copying { QUICK_POLLS } else { quick_polls_left.saturating_sub(1) };
         }

@@ -17,7 +17,7 @@ pub(crate) fn watch_input(stop: Sender<()>) -> io::Result<()> {
             lines.filter_map(|line| Process::open(line.trim().parse().ok()?).ok()).collect();
 
         for client in clients {
-            // An error is expected, because most of the processes have already exited.
+            // Ignore errors, because most of the processes have already exited.
             let _ = client.kill();
         }
         let _ = stop.send(());

@@ -7,7 +7,8 @@ use strongroom_aws::{Clock, Timestamp};
 use crate::manager::ClusterManager;
 use crate::manager::faults::clock::HsmClock;
 
-/// The system clock, combined with the daemon's guard against clock jumps.
+/// The system clock, together with the confirmed time, which decides when deletions take effect and doesn't
+/// follow a sudden jump of the system clock.
 ///
 /// A fault plan can shift the clocks of KMS and Private CA, so that tests don't have to wait for deletions,
 /// rotations and the expiry of certificates.

@@ -17,7 +17,7 @@ use toml::{Table, Value};
 const KMS_KEY: &str = "xks_proxies";
 /// The key of `[aws]` that configures Private CA.
 const PRIVATE_CA_KEY: &str = "revocation_url";
-/// The keys of `[aws]` that configure the trail of AWS calls.
+/// The keys of `[aws]` that configure the trail, which is the CloudTrail-style log of AWS calls.
 const TRAIL_KEYS: [&str; 2] = ["trail_retention_days", "trail_max_mib"];
 /// The keys of `[aws]` that belong to [`ResourceConfig`]. All remaining keys belong to [`ApiConfig`].
 const RESOURCE_KEYS: [&str; 7] = [
@@ -30,7 +30,8 @@ const RESOURCE_KEYS: [&str; 7] = [
     "quirks",
 ];
 
-/// The `[aws]` section. The file has one flat table, whose keys are split here among the parts that use them.
+/// The `[aws]` section. In the file, it's one flat table. Deserialization distributes that table's keys among
+/// the components that use them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AwsConfig {
     pub(crate) api: ApiConfig,
@@ -63,8 +64,9 @@ fn default_timeout_ms() -> u64 {
 
 impl XksProxy {
     /// Reads the CA file, and returns everything that KMS needs to call the proxy.
-    pub(super) fn read(&self) -> Result<ProxyAddress, https::CaFileError> {
-        let tls = https::tls(self.ca_file.as_deref(), "aws.xks_proxies.ca_file")?;
+    pub(super) fn load(&self) -> Result<ProxyAddress, https::CaFileError> {
+        let setting_name = "aws.xks_proxies.ca_file";
+        let tls = https::tls(self.ca_file.as_deref(), setting_name)?;
         let time_limit = Duration::from_millis(self.timeout_ms);
         Ok(ProxyAddress { host: self.host.clone(), address: self.address, tls, time_limit })
     }

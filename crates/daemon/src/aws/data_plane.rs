@@ -1,4 +1,6 @@
-//! Implements the CloudHSM API's [`DataPlane`] with the daemon's clusters and backups.
+//! Implements the CloudHSM API's [`DataPlane`] with the daemon's clusters and backups. The API itself only
+//! keeps records. It calls the data plane to create and remove the nodes behind its HSMs, and the archives
+//! behind its backups.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -54,9 +56,10 @@ impl DataPlane for DaemonDataPlane {
         &self,
         cluster: &str,
         requested: Option<Ipv4Addr>,
-        promised: &[Ipv4Addr],
+        reserved: &[Ipv4Addr],
     ) -> Result<Ipv4Addr, DataPlaneError> {
-        let found = self.manager.find_address(cluster, requested, promised);
+        // If the client has requested a specific address, an error means that its choice is invalid.
+        let found = self.manager.find_address(cluster, requested, reserved);
         if requested.is_some() { found.map_err(rejected) } else { found.map_err(failed) }
     }
 
@@ -87,12 +90,12 @@ impl DataPlane for DaemonDataPlane {
     }
 
     fn remove_node(&self, cluster: &str, node: NodeId) -> Result<(), DataPlaneError> {
-        // The daemon rejects the removal if no other node of the cluster is working.
+        // Report an error as a rejection, because the daemon doesn't remove a cluster's only working node.
         self.manager.remove_managed(cluster, node).map_err(rejected)
     }
 
-    fn close(&self, cluster: &str, keep: bool) -> Result<(), DataPlaneError> {
-        self.manager.remove_cluster(cluster, keep).map_err(failed)
+    fn close(&self, cluster: &str, back_up: bool) -> Result<(), DataPlaneError> {
+        self.manager.remove_cluster(cluster, back_up).map_err(failed)
     }
 
     fn certificates(&self, cluster: &str) -> Result<shapes::Certificates, DataPlaneError> {
@@ -140,8 +143,8 @@ impl DataPlane for DaemonDataPlane {
         self.backups().copy_for(id, origin).map_err(failed)
     }
 
-    fn delete_archive(&self, id: &str, at: u64) -> Result<BackupInfo, DataPlaneError> {
-        self.backups().delete_at(id, at).map_err(failed)
+    fn delete_archive(&self, id: &str, deletion_time: u64) -> Result<BackupInfo, DataPlaneError> {
+        self.backups().delete_at(id, deletion_time).map_err(failed)
     }
 
     fn undelete_archive(&self, id: &str) -> Result<BackupInfo, DataPlaneError> {
@@ -166,10 +169,12 @@ fn describe_node(node: &NodeStatus) -> PlacedNode {
     }
 }
 
+/// Converts an error that the API's request has caused.
 fn rejected(error: impl std::error::Error) -> DataPlaneError {
     DataPlaneError::Rejected(error.to_string())
 }
 
+/// Converts an error of the daemon itself.
 fn failed(error: impl std::error::Error) -> DataPlaneError {
     DataPlaneError::Failed(error.to_string())
 }

@@ -26,7 +26,7 @@ pub enum AwsError {
 
 impl AwsError {
     /// Creates the error for the API whose records are at `path`.
-    pub(super) fn at(path: &Path, problem: impl Into<ApiError>) -> Self {
+    pub(super) fn new(path: &Path, problem: impl Into<ApiError>) -> Self {
         Self::Api { path: path.to_owned(), problem: Box::new(problem.into()) }
     }
 }
@@ -40,8 +40,10 @@ pub enum ApiError {
     Records(#[from] RecordsError),
     #[error(transparent)]
     Server(#[from] strongroom_aws::StartError),
+    /// The CA file of an external key store (XKS) proxy can't be read.
     #[error(transparent)]
     ProxyAuthorities(#[from] https::CaFileError),
+    /// A background thread can't be started.
     #[error(transparent)]
     Thread(#[from] io::Error),
 }

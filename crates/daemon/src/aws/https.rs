@@ -1,5 +1,8 @@
 //! The server certificates with which the AWS APIs serve HTTPS. A certificate is issued when a client needs
-//! it, and is kept only in memory. Only the CA chain above it is stored in files.
+//! it, and is kept only in memory.
+//!
+//! The issuer is the home directory's CA ([`Authority`]). Above that CA is an [`ApiChain`], which is stored
+//! in files: the root certificate that clients trust, and an intermediate certificate with name constraints.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -22,8 +25,8 @@ use crate::manager::certificates::authorities::AuthorityError;
 
 /// The names that every server certificate contains.
 const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
-/// How long a certificate is valid before and after it's issued, in seconds, to allow for clock skew.
-const VALIDITY_MARGIN: u64 = 30 * SECONDS_PER_DAY;
+/// How long a certificate is valid before and after it's issued, to allow for clock skew.
+const VALIDITY_MARGIN_SECONDS: u64 = 30 * SECONDS_PER_DAY;
 /// The maximum number of cached certificates. The cache needs a limit, because a client can connect to any of
 /// millions of loopback addresses.
 const MAX_CERTIFICATES: usize = 16;
@@ -31,15 +34,16 @@ const MAX_CERTIFICATES: usize = 16;
 /// Issues and caches a server certificate for each local address that clients connect to.
 struct ApiCertificates {
     manager: Arc<ClusterManager>,
+    /// The host names and addresses that each certificate contains, in addition to its local address.
     names: BTreeSet<String>,
-    permitted: PermittedNames,
+    name_constraints: PermittedNames,
     issued: Mutex<BTreeMap<IpAddr, IssuedCertificate>>,
 }
 
 struct IssuedCertificate {
     authority: Arc<Authority>,
     /// When the certificate was issued, in seconds since 1970.
-    time: u64,
+    issued_at: u64,
     config: Arc<ServerConfig>,
 }
 
@@ -66,12 +70,12 @@ pub(super) fn tls(manager: &Arc<ClusterManager>, config: &ApiConfig) -> Tls {
     let mut names: BTreeSet<_> = config.host_names.iter().map(|name| name.to_ascii_lowercase()).collect();
     names.extend(LOOPBACK_NAMES.map(str::to_owned));
     names.insert(config.listen.ip().to_string());
-    let permitted = permitted_names(config);
+    let name_constraints = permitted_names(config);
     let certificates =
-        ApiCertificates { manager: Arc::clone(manager), names, permitted, issued: Mutex::default() };
+        ApiCertificates { manager: Arc::clone(manager), names, name_constraints, issued: Mutex::default() };
 
-    // Issue a certificate right away, because clients need the CA's file before they connect. A corrupt CA
-    // must not stop the daemon: restoring the CA needs a running daemon.
+    // Issue a certificate right away, because that writes the root certificate, which clients need before
+    // they connect. A failure is only logged, because restoring a corrupt CA needs a running daemon.
     if let Err(error) = certificates.server_config(config.listen.ip()) {
         tracing::warn!("the AWS APIs can't serve HTTPS: {error}");
     }
@@ -87,7 +91,7 @@ impl ApiCertificates {
 
         let mut issued = self.issued.lock();
         issued.retain(|_, cached| {
-            Arc::ptr_eq(&cached.authority, &authority) && now.abs_diff(cached.time) < SECONDS_PER_DAY
+            Arc::ptr_eq(&cached.authority, &authority) && now.abs_diff(cached.issued_at) < SECONDS_PER_DAY
         });
 
         if let Some(found) = issued.get(&local) {
@@ -99,7 +103,7 @@ impl ApiCertificates {
         if issued.len() == MAX_CERTIFICATES {
             issued.clear();
         }
-        issued.insert(local, IssuedCertificate { authority, time: now, config: Arc::clone(&config) });
+        issued.insert(local, IssuedCertificate { authority, issued_at: now, config: Arc::clone(&config) });
         Ok(config)
     }
 
@@ -112,20 +116,23 @@ impl ApiCertificates {
     ) -> Result<Arc<ServerConfig>, CertificateError> {
         let mut names = self.names.clone();
         names.insert(local.to_string());
-        let validity = now.saturating_sub(VALIDITY_MARGIN)..=now + VALIDITY_MARGIN;
+        let validity = now.saturating_sub(VALIDITY_MARGIN_SECONDS)..=now + VALIDITY_MARGIN_SECONDS;
         let (certificate, key) = authority.certify_apis(names.into_iter().collect(), validity)?;
 
         let mut chain = vec![certificate];
         if let Some(ca_chain) = self.load_or_create_chain(authority, now)? {
             chain.push(ca_chain.intermediate.der().to_vec());
         }
-        Ok(ServerTls::new(Pair::new(chain, &key)?, &ClientTrust::default(), true)?.config())
+
+        let allows_tls12 = true;
+        Ok(ServerTls::new(Pair::new(chain, &key)?, &ClientTrust::default(), allows_tls12)?.config())
     }
 
     /// Reads the CA chain, or creates one if none matches `authority` and the permitted names. Also writes
     /// the root certificate that clients trust.
     ///
-    /// Returns `None` if the inventory lists a chain that is lost, because a new root would hide the loss.
+    /// Returns `None` if the chain is lost, although the inventory (the list of files that must exist) has
+    /// it. Creating a new root would hide that loss.
     fn load_or_create_chain(
         &self,
         authority: &Authority,
@@ -134,8 +141,8 @@ impl ApiCertificates {
         let home = self.manager.home();
         let inventory = self.manager.inventory();
 
-        let chain = match self.manager.api_chain() {
-            Some(chain) if chain.is_for(authority, &self.permitted) => chain,
+        let chain = match self.manager.read_api_chain() {
+            Some(chain) if chain.is_for(authority, &self.name_constraints) => chain,
             None if inventory.get().files.contains(&ListedFile::ApiChain) => return Ok(None),
             _ => {
                 if home.api_ca().exists() {
@@ -144,7 +151,7 @@ impl ApiCertificates {
                         home.api_ca().display()
                     );
                 }
-                ApiChain::new(authority, &self.permitted, now)?
+                ApiChain::new(authority, &self.name_constraints, now)?
             }
         };
 
@@ -171,13 +178,16 @@ fn permitted_names(config: &ApiConfig) -> PermittedNames {
 
     for name in &config.host_names {
         match name.parse::<IpAddr>() {
-            Ok(address) => permitted.networks.insert((address, if address.is_ipv4() { 32 } else { 128 })),
+            Ok(address) => {
+                let prefix_len = if address.is_ipv4() { 32 } else { 128 };
+                permitted.networks.insert((address, prefix_len))
+            }
             Err(_) => permitted.domains.insert(name.to_ascii_lowercase()),
         };
     }
 
-    // A machine's IP addresses can change, and its clients must not need a new root certificate then. So
-    // addresses are constrained only for a server on the loopback interface.
+    // Constrain IP addresses only if the server listens on the loopback interface. A machine's other
+    // addresses can change, and each change would force its clients to install a new root certificate.
     if !config.listen.ip().is_loopback() {
         permitted.networks.clear();
     }
@@ -189,7 +199,8 @@ impl CertificateSource for ApiCertificates {
         match self.server_config(local) {
             Ok(config) => Some(config),
             Err(error) => {
-                // `strongroom status` reports the cause. A warning here would let any client fill the log.
+                // Log at the debug level, because a warning would let any client fill the log.
+                // `strongroom status` reports the cause.
                 tracing::debug!("no certificate for HTTPS: {error}");
                 None
             }

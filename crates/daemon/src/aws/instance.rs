@@ -1,4 +1,7 @@
 //! Starts and stops one instance of the AWS APIs: the services, the HTTP server and the worker threads.
+//!
+//! Each API keeps its resources as records in a store of its own. If that store can't be used, the API is
+//! *unavailable*: its calls fail with the reason, while the other APIs keep working.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -34,14 +37,14 @@ pub(super) struct RunningApis {
     pub(super) services: Vec<(AwsApi, Arc<dyn HostedService>)>,
     pub(super) kms: Option<Arc<Kms>>,
     /// The APIs that couldn't start, with the reasons.
-    pub(super) problems: Vec<(AwsApi, Arc<UnavailableError>)>,
+    pub(super) unavailable: Vec<(AwsApi, Arc<UnavailableError>)>,
     /// The server's handler for each API: the real service, or a stand-in that fails calls with the reason.
     handlers: Vec<Arc<dyn Service>>,
     /// The threads that apply other machines' changes to the records.
     followers: Vec<StoreFollower>,
     server: Option<ApiServer>,
     /// A channel that disconnects when all workers have exited. `None` until the workers start.
-    workers: Option<Receiver<()>>,
+    workers_exited: Option<Receiver<()>>,
 }
 
 impl RunningApis {
@@ -50,30 +53,32 @@ impl RunningApis {
     pub(super) fn start(manager: &Arc<ClusterManager>, config: Option<&AwsConfig>) -> Result<Self, AwsError> {
         let mut apis = Self::default();
 
-        // `strongroom status` must report lost records, even those of an API that isn't configured.
+        // Try to read lost records even if the APIs aren't configured. The attempt records the error, so that
+        // `strongroom status` reports the loss.
         for api in [AwsApi::Kms, AwsApi::PrivateCa] {
             if config.is_none() && manager.has_lost_records(api) {
-                apis.isolate(api, read_records(manager, api))?;
+                apis.isolate_failure(api, read_records(manager, api))?;
             }
         }
 
-        // With etcd, the CloudHSM API always has a store, because another machine's API can create HSMs here.
+        // Without a configuration, only the CloudHSM API's service runs, and only if that API has a store.
+        // With etcd it always has one, because another machine's API can create HSMs on this machine.
         if config.is_none() && !manager.has_store(AwsApi::CloudHsm) {
             return Ok(apis);
         }
 
-        if manager.stores().is_some() {
-            // Other machines need both the APIs' clusters and their records. Opening the records moves them
-            // to etcd.
+        if manager.uses_etcd() {
+            // Move the APIs' clusters and records to etcd, because other machines need both. Opening the
+            // records moves them, so the loop reads the records that no service will open.
             manager.share_managed()?;
             for api in [AwsApi::Kms, AwsApi::PrivateCa] {
                 if config.is_none() && manager.home().records_of(api).exists() {
-                    apis.isolate(api, read_records(manager, api))?;
+                    apis.isolate_failure(api, read_records(manager, api))?;
                 }
             }
         }
 
-        let resources = apis.add(manager, AwsApi::CloudHsm, |store| {
+        let resources = apis.open_service(manager, AwsApi::CloudHsm, |store| {
             let resource_config = config.map(|config| config.resources.clone()).unwrap_or_default();
             let data_plane = Arc::new(DaemonDataPlane::new(manager));
             Ok(ResourceManager::open(store, data_plane, ServiceClock::new(manager, None), resource_config)?)
@@ -93,10 +98,10 @@ impl RunningApis {
         config: &AwsConfig,
         resources: Option<&Arc<ResourceManager>>,
     ) -> Result<(), AwsError> {
-        self.kms = self.add(manager, AwsApi::Kms, |store| {
+        self.kms = self.open_service(manager, AwsApi::Kms, |store| {
             open_kms(store, manager, resources, config, ServiceClock::new(manager, Some(KMS_CLUSTER)))
         })?;
-        let private_ca = self.add(manager, AwsApi::PrivateCa, |store| {
+        let private_ca = self.open_service(manager, AwsApi::PrivateCa, |store| {
             open_private_ca(store, manager, config, ServiceClock::new(manager, Some(CA_CLUSTER)))
         })?;
 
@@ -122,8 +127,8 @@ impl RunningApis {
 
     /// Starts a thread for each service's background work.
     fn start_workers(&mut self) -> std::io::Result<()> {
-        let (running, workers) = channel();
-        self.workers = Some(workers);
+        let (running, workers_exited) = channel();
+        self.workers_exited = Some(workers_exited);
 
         for (_, service) in &self.services {
             start_worker(service, running.clone())?;
@@ -136,9 +141,9 @@ impl RunningApis {
         self.server.as_ref().map(ApiServer::local_addr)
     }
 
-    /// Opens a service on its records, and makes it follow the changes of other machines. Returns `None` if
-    /// the API is unavailable.
-    fn add<S: HostedService + 'static>(
+    /// Opens a service on its records, adds it to the running APIs, and makes it follow the changes of other
+    /// machines. Returns `None` if the API is unavailable.
+    fn open_service<S: HostedService + 'static>(
         &mut self,
         manager: &ClusterManager,
         api: AwsApi,
@@ -146,7 +151,7 @@ impl RunningApis {
     ) -> Result<Option<Arc<S>>, AwsError> {
         let opened = open_records_if_key_is_right(manager, api)
             .and_then(|store| open(store).map_err(|error| OpenError::new(manager, api, error)));
-        let Some(service) = self.isolate(api, opened)?.map(Arc::new) else { return Ok(None) };
+        let Some(service) = self.isolate_failure(api, opened)?.map(Arc::new) else { return Ok(None) };
 
         let followed = Arc::clone(&service);
         let follower = StoreFollower::start(service.store(), move || followed.catch_up())
@@ -160,7 +165,11 @@ impl RunningApis {
 
     /// Keeps the failure of one API from stopping the others. If `api` is unavailable, records the reason,
     /// installs a stand-in for the service, and returns `None`. Only a fatal error is passed on.
-    fn isolate<T>(&mut self, api: AwsApi, opened: Result<T, OpenError>) -> Result<Option<T>, AwsError> {
+    fn isolate_failure<T>(
+        &mut self,
+        api: AwsApi,
+        opened: Result<T, OpenError>,
+    ) -> Result<Option<T>, AwsError> {
         let problem = match opened {
             Ok(opened) => return Ok(Some(opened)),
             Err(OpenError::Fatal(error)) => return Err(error),
@@ -173,7 +182,7 @@ impl RunningApis {
             AwsApi::PrivateCa => strongroom_aws_private_ca::unavailable,
         };
         self.handlers.push(stand_in(problem.to_string()));
-        self.problems.push((api, Arc::new(problem)));
+        self.unavailable.push((api, Arc::new(problem)));
         Ok(None)
     }
 }
@@ -186,18 +195,20 @@ impl Drop for RunningApis {
         for (_, service) in &self.services {
             service.worker().stop();
         }
-        if let Some(workers) = &self.workers
-            && workers.recv_timeout(WORKER_STOP_GRACE) == Err(RecvTimeoutError::Timeout)
+        if let Some(workers_exited) = &self.workers_exited
+            && workers_exited.recv_timeout(WORKER_STOP_GRACE) == Err(RecvTimeoutError::Timeout)
         {
             tracing::warn!("an HSM is still being created or deleted: the next start continues with it");
         }
 
-        // The followers stop last: as long as they run, other machines leave this machine's HSMs alone.
+        // Stop the followers last. As long as they run, other machines don't take over the work on this
+        // machine's HSMs, which a worker may still be doing.
         self.followers.clear();
     }
 }
 
-/// Opens the records of an API, unless `root.key` isn't the key that the home directory was used with.
+/// Opens the records of an API. Fails if `root.key` differs from the key that the home directory was used
+/// with.
 fn open_records_if_key_is_right(manager: &ClusterManager, api: AwsApi) -> Result<Arc<dyn Store>, OpenError> {
     if let Err(error) = manager.check_root_key() {
         return Err(OpenError::unavailable(manager, api, error.to_string(), RecoveryHint::InCause));
@@ -206,7 +217,7 @@ fn open_records_if_key_is_right(manager: &ClusterManager, api: AwsApi) -> Result
 }
 
 fn api_error(manager: &ClusterManager, api: AwsApi, error: impl Into<ApiError>) -> AwsError {
-    AwsError::at(&manager.home().records_of(api), error)
+    AwsError::new(&manager.home().records_of(api), error)
 }
 
 /// Starts the thread for a service's background work. The thread holds `running` until it exits.

@@ -31,14 +31,16 @@ impl Clusters for KmsClusters {
     }
 
     fn find(&self, account: &AccountId, region: &Region, id: &str) -> Option<CustomerCluster> {
-        let caller = Caller::new(account.clone(), region.clone(), "");
+        // This lookup isn't a client's call, so it has no request ID.
+        let request_id = "";
+        let caller = Caller::new(account.clone(), region.clone(), request_id);
         let input = DescribeClustersInput::one(id.parse().ok()?);
         let clusters = self.resources.as_ref()?.describe_clusters(&caller, input).ok()?.items;
         let cluster = clusters.into_iter().find(|cluster| cluster.state != ClusterState::Deleted)?;
 
-        let active = cluster.hsms.iter().filter(|hsm| hsm.state == HsmState::Active);
+        let active_hsms = cluster.hsms.iter().filter(|hsm| hsm.state == HsmState::Active);
         let zones =
-            active.filter_map(|hsm| Some(hsm.availability_zone.as_ref()?.as_str().to_owned())).collect();
+            active_hsms.filter_map(|hsm| Some(hsm.availability_zone.as_ref()?.as_str().to_owned())).collect();
 
         let service = self.manager.served(id);
         let certificates = service.as_ref().and_then(|service| service.certificates());
@@ -49,7 +51,8 @@ impl Clusters for KmsClusters {
             .map(|service| service.cluster().user_state(Role::CryptoUser, &ServiceCluster::KMS.user()))
             .unwrap_or_default();
 
-        // While a cluster has no HSMs or is corrupt, only the API's record has its certificate.
+        // Fall back on the certificate in the API's record, because the daemon doesn't serve a cluster that
+        // has no HSMs or is corrupt.
         let certificate = certificates
             .and_then(|certificates| certificates.cluster)
             .or_else(|| cluster.certificates?.cluster_certificate);

@@ -1,4 +1,5 @@
-//! Hosts the AWS APIs in the daemon: their records, their HTTP server and their background threads.
+//! Hosts the AWS APIs (CloudHSM, KMS and Private CA) in the daemon: their HTTP server, their background
+//! threads, and the stores in which they keep their resources as records.
 
 mod clock;
 mod config;
@@ -45,8 +46,8 @@ pub(crate) struct Aws {
     manager: Arc<ClusterManager>,
     /// The configuration, with the port that the first start has bound, so that a restart keeps the address.
     config: Option<AwsConfig>,
-    /// Whether the daemon is stopping. The lock is held while stores are opened or closed, and is taken
-    /// before `running`.
+    /// Whether [`Self::stop`] was called. This lock is also held while stores are opened or closed. It's
+    /// taken before `running`.
     has_stopped: Mutex<bool>,
     /// Locked only briefly, so that a status request never waits.
     running: Mutex<RunningApis>,
@@ -78,7 +79,8 @@ impl Aws {
             && let Some(address) = running.address()
         {
             config.api.listen = address;
-            // The threads that opened the stores have exited, so nothing would reuse the memory they freed.
+            // Return free memory to the system. The threads that opened the stores have exited, so nothing
+            // would reuse the memory that they freed.
             strongroom_os::process::release_free_memory();
         }
 
@@ -114,8 +116,8 @@ impl Aws {
             return Ok(None);
         }
 
-        // Reuse a known error. Choosing its hint again could download an archive, and a backup must not wait
-        // for that.
+        // Return a known error instead of reading the records again. A new error would choose its recovery
+        // hint again, which can download an archive, and a backup must not wait for that.
         if let Some(problem) = self.problem(api)
             && matches!(problem.hint(), RecoveryHint::Restore | RecoveryHint::AcceptOlder)
             && !self.manager.may_recover(api)
@@ -128,9 +130,9 @@ impl Aws {
             Err(OpenError::Fatal(error)) => Err(ExportError::Fatal(error)),
             Err(OpenError::Unavailable(problem)) => {
                 let problem = Arc::new(problem);
-                let problems = &mut self.running.lock().problems;
-                problems.retain(|(key, _)| *key != api);
-                problems.push((api, Arc::clone(&problem)));
+                let unavailable = &mut self.running.lock().unavailable;
+                unavailable.retain(|(other, _)| *other != api);
+                unavailable.push((api, Arc::clone(&problem)));
                 Err(ExportError::Unavailable(problem))
             }
         }
@@ -144,7 +146,7 @@ impl Aws {
                 UnavailableError::new(Part::Api(api), error.to_string(), RecoveryHint::Retry, backups);
             (api, Arc::new(problem))
         });
-        self.running.lock().problems = problems.into();
+        self.running.lock().unavailable = problems.into();
     }
 }
 
@@ -162,7 +164,7 @@ impl RecordSource for Aws {
 impl ApiHost for Aws {
     fn service(&self, api: AwsApi) -> Option<Arc<dyn HostedService>> {
         let running = self.running.lock();
-        running.services.iter().find(|(key, _)| *key == api).map(|(_, service)| Arc::clone(service))
+        running.services.iter().find(|(other, _)| *other == api).map(|(_, service)| Arc::clone(service))
     }
 
     fn address(&self) -> Option<SocketAddr> {
@@ -171,7 +173,7 @@ impl ApiHost for Aws {
 
     fn problem(&self, api: AwsApi) -> Option<Arc<UnavailableError>> {
         let running = self.running.lock();
-        running.problems.iter().find(|(key, _)| *key == api).map(|(_, problem)| Arc::clone(problem))
+        running.unavailable.iter().find(|(other, _)| *other == api).map(|(_, problem)| Arc::clone(problem))
     }
 
     fn pause(&self) -> Result<(), RestartError> {
@@ -179,7 +181,9 @@ impl ApiHost for Aws {
         let running = self.take_running();
         let stores: Vec<_> =
             running.services.iter().map(|(_, service)| Arc::clone(service.store())).collect();
-        self.running.lock().problems.clone_from(&running.problems);
+
+        // Keep the errors of the unavailable APIs, so that they are still reported during the pause.
+        self.running.lock().unavailable.clone_from(&running.unavailable);
         drop(running);
 
         // Wait until this thread has the last reference to each store, so that returning closes the stores.
@@ -212,7 +216,8 @@ impl ApiHost for Aws {
     }
 
     fn retry(&self) {
-        // A restart interrupts the working APIs too, so restart only once a failed store opens again.
+        // A restart also interrupts the working APIs. So first test with an export whether the store of an
+        // unavailable API can be read again.
         let has_recovered =
             AwsApi::ALL.into_iter().any(|api| self.manager.may_recover(api) && self.export(api).is_ok());
         if !has_recovered {

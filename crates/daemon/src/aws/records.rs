@@ -1,4 +1,7 @@
-//! Opens and reads the stores that hold the records of the AWS APIs.
+//! Opens and reads the stores in which the AWS APIs keep their resources as records.
+//!
+//! The inventory (`inventory.json`) lists each store in the home directory, so that a missing store is
+//! reported as lost instead of being created again.
 
 use std::sync::Arc;
 
@@ -33,7 +36,7 @@ impl OpenError {
             ApiError::Records(error) => {
                 Self::unavailable(manager, api, format!("{}: {error}", path.display()), RecoveryHint::InCause)
             }
-            error => Self::Fatal(AwsError::at(&path, error)),
+            error => Self::Fatal(AwsError::new(&path, error)),
         }
     }
 
@@ -49,7 +52,7 @@ impl OpenError {
 
 /// Opens the records of an API: in etcd if the daemon uses etcd, and otherwise in the home directory.
 pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<dyn Store>, OpenError> {
-    if let Err(marker) = RestoreMarker::check(manager.home(), Some(&Part::Api(api))) {
+    if let Err(marker) = RestoreMarker::check_part(manager.home(), &Part::Api(api)) {
         return Err(OpenError::unavailable(manager, api, marker.to_string(), RecoveryHint::InCause));
     }
 
@@ -66,8 +69,8 @@ pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<
         return Ok(Arc::new(store));
     };
 
-    // The records move to etcd. There the last acknowledged revision reveals a loss, so the inventory no
-    // longer needs to list them.
+    // Remove the API from the inventory, because its records move to etcd. A loss in etcd is detected by
+    // comparing the last acknowledged revision instead.
     manager.inventory().change(|inventory| inventory.apis.remove(&api));
     stores.adopt_records(api).map_err(|error| match error {
         AdoptError::Copy(error) => OpenError::new(manager, api, error),
@@ -84,6 +87,7 @@ fn open_local_store(manager: &ClusterManager, api: AwsApi) -> Result<SledStore, 
     manager.local_stores.check_and_watch(Part::Api(api), &store)?;
 
     manager.inventory().change(|inventory| {
+        // If the API wasn't listed, a recorded revision belongs to an earlier store.
         if inventory.apis.insert(api) {
             inventory.api_revisions.remove(&api);
         }
@@ -95,13 +99,15 @@ fn open_local_store(manager: &ClusterManager, api: AwsApi) -> Result<SledStore, 
 pub(super) fn read_records(manager: &ClusterManager, api: AwsApi) -> Result<Snapshot, OpenError> {
     let store = open_records(manager, api)?;
     let snapshot = store.load();
+
+    // Deregister from a store in etcd, so that other machines don't wait for this one to apply their commits.
     if let Some(shared) = store.shared() {
         shared.leave();
     }
     snapshot.map_err(|error| OpenError::new(manager, api, error))
 }
 
-/// Returns the kinds of an API's records that users create.
+/// Returns the kinds of records that hold what users have created in an API.
 pub(super) const fn record_kinds(api: AwsApi) -> RecordKinds {
     match api {
         AwsApi::CloudHsm => strongroom_aws_cloudhsm::RECORD_KINDS,

@@ -1,4 +1,5 @@
-//! Creates the KMS keys that a seed file declares.
+//! Creates the KMS keys that a seed file declares. Tests use such a file to start with known keys and
+//! aliases.
 
 use strongroom_aws::{AccountIdError, Caller, TextError};
 use strongroom_aws_kms::{Seed, SeedError};
@@ -26,17 +27,21 @@ pub(crate) enum SeedingError {
 impl Aws {
     /// Creates the keys of a seed file in the requested account and region, which default to the API's own.
     pub(crate) fn seed_kms(&self, request: &SeedKms) -> Result<SeededKms, SeedingError> {
-        self.manager.check_allows_plans().map_err(|_| SeedingError::NotForTests)?;
+        if !self.manager.allows_plans() {
+            return Err(SeedingError::NotForTests);
+        }
 
         let kms = self.running.lock().kms.clone().ok_or(SeedingError::NotServed)?;
         let config = self.config.as_ref().ok_or(SeedingError::NotServed)?;
 
         let account = request.account.clone().unwrap_or_else(|| config.api.account.to_string());
         let region = request.region.clone().unwrap_or_else(|| config.api.region.to_string());
+        // Seeding isn't a client's call, so it has no request ID.
+        let request_id = "";
         let owner = Caller::new(
             account.parse().map_err(SeedingError::Account)?,
             region.parse().map_err(SeedingError::Region)?,
-            "",
+            request_id,
         );
 
         let moved_aliases = kms.seed(&owner, &Seed::parse(&request.file)?)?;

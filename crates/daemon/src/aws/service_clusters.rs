@@ -20,7 +20,7 @@ use strongroom_tls::TlsError;
 use crate::manager::{ClusterManager, ManagerError};
 
 /// The number of nodes in a service's cluster. With two, the service survives the failure of one.
-const NODES: u16 = 2;
+const NODE_COUNT: u16 = 2;
 /// How long to wait until this machine serves a cluster that another machine has created.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -57,35 +57,36 @@ impl ServiceCluster {
     /// Returns the service's connection to its cluster. The connection's first use creates the cluster, with
     /// `password` for its users.
     pub(crate) fn lazy_hsm(self, manager: &Arc<ClusterManager>, password: Blob) -> LazyHsm {
-        // An earlier version may have locked a user. Unlock the user now, or `strongroom status` would report
-        // the lock until the connection's first use.
+        // An earlier version may have locked a user. Setting the passwords unlocks the user. Do that now, or
+        // `strongroom status` would report the lock until the connection's first use.
         let users = manager.served(self.name).map(|service| service.cluster().read(Replica::user_overview));
         if users.iter().flatten().any(UserOverview::is_locked) {
             self.set_passwords(manager, &password);
         }
 
-        let opener = Arc::clone(manager);
+        let connect_manager = Arc::clone(manager);
         let connect = move || {
-            let config = self.open(&opener, &password).map_err(hsm::ConnectError::new)?;
+            let config = self.prepare(&connect_manager, &password).map_err(hsm::ConnectError::new)?;
             Ok(Hsm::new(config, self.user(), password.clone()))
         };
-        let hsm = LazyHsm::new(connect, user_epoch(manager, self.name, self.user()));
+        let hsm = LazyHsm::new(connect, login_epoch_reader(manager, self.name, self.user()));
 
         let manager = Arc::clone(manager);
         let part = Part::Cluster(self.name.to_owned());
         hsm.missing_if(move || manager.problem_of(&part).is_some_and(|problem| problem.is_lost()))
     }
 
-    /// Returns the client configuration for the cluster. First creates the cluster, and a node on this
-    /// machine, if either is missing.
-    fn open(self, manager: &ClusterManager, password: &Blob) -> Result<ClusterConfig, ConnectError> {
+    /// Ensures that the cluster exists, has a node on this machine, and accepts `password`. Returns the
+    /// client configuration for the cluster.
+    fn prepare(self, manager: &ClusterManager, password: &Blob) -> Result<ClusterConfig, ConnectError> {
         if manager.served(self.name).is_none() {
             self.create(manager, password)?;
         }
 
         let mut status = self.wait_until_served(manager)?;
-        if !status.nodes.iter().any(|node| node.machine.is_none()) {
-            // Each machine has a node, so that the service's calls don't need the network.
+        let has_local_node = status.nodes.iter().any(|node| node.machine.is_none());
+        if !has_local_node {
+            // Add a node on this machine, so that the service's calls don't need the network.
             manager.add_managed(self.name, None)?;
             status = self.wait_until_served(manager)?;
         }
@@ -98,7 +99,7 @@ impl ServiceCluster {
     fn create(self, manager: &ClusterManager, password: &Blob) -> Result<(), ManagerError> {
         let request = CreateCluster {
             name: self.name.to_owned(),
-            nodes: NODES,
+            nodes: NODE_COUNT,
             profile: Profile::Standard,
             cloudhsm_options: CloudHsmOptions::default(),
             officer_password: Some(password.clone()),
@@ -137,8 +138,9 @@ impl ServiceCluster {
     }
 }
 
-/// Returns a function that reads the login epoch of a crypto user.
-pub(crate) fn user_epoch(
+/// Returns a function that reads a crypto user's login epoch, a counter that changes with the user's
+/// password. A [`LazyHsm`] reconnects after each change.
+pub(crate) fn login_epoch_reader(
     manager: &Arc<ClusterManager>,
     cluster: &str,
     user: UserName,
@@ -149,7 +151,8 @@ pub(crate) fn user_epoch(
 }
 
 /// Returns the client configuration for a cluster. Local nodes are reached through their sockets. Nodes on
-/// other machines are reached over TLS, and only if `anchor` has the certificate of the cluster's CA.
+/// other machines are reached over TLS with `anchor`, the certificate of the cluster's CA in PEM. Without an
+/// anchor, those nodes are left out.
 pub(crate) fn client_config(
     manager: &ClusterManager,
     name: &str,

@@ -23,15 +23,16 @@ pub(super) fn open_kms(
     config: &AwsConfig,
     clock: Arc<dyn Clock>,
 ) -> Result<Kms, ApiError> {
-    // KMS looks the trail up by its path. Keeping it open meanwhile preserves the configured retention.
+    // KMS opens the trail by its path, and shares any instance that is already open. Keep this instance alive
+    // until then, so that KMS gets the configured retention.
     let _trail = open_trail(manager, config);
 
     let config = KmsConfig {
         regions: config.resources.regions.clone(),
         transition_delay_seconds: config.resources.transition_delay_seconds,
-        proxies: config.xks_proxies.iter().map(XksProxy::read).collect::<Result<_, _>>()?,
+        proxies: config.xks_proxies.iter().map(XksProxy::load).collect::<Result<_, _>>()?,
         trail: manager.home().trail(),
-        is_for_tests: manager.check_allows_plans().is_ok(),
+        is_for_tests: manager.allows_plans(),
     };
 
     let clusters = Arc::new(KmsClusters::new(manager, resources));
@@ -56,7 +57,7 @@ pub(super) fn open_private_ca(
     Ok(PrivateCa::open(store, hsm, clock, trail, config)?)
 }
 
-/// Opens the trail of AWS calls, which the services share, and sets its retention.
+/// Opens the trail, the CloudTrail-style log of AWS calls that the services share, and sets its retention.
 fn open_trail(manager: &ClusterManager, config: &AwsConfig) -> Arc<Trail> {
     let trail = Trail::at(&manager.home().trail());
     trail.set_retention(config.trail);

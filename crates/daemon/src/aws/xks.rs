@@ -15,7 +15,7 @@ use strongroom_http::{Limits, Server, Tls};
 use strongroom_model::{Blob, UserName};
 use strongroom_tls::{ClientTrust, Pair, ServerTls, TlsError};
 
-use super::service_clusters::user_epoch;
+use super::service_clusters::login_epoch_reader;
 use crate::manager::ClusterManager;
 
 /// The configuration of the proxy.
@@ -91,7 +91,9 @@ impl XksConfig {
         let pair = Pair::read(&self.certificate, &self.private_key).map_err(Cause::Tls)?;
         manager.service_certificates().add_xks_proxy(&self.certificate);
         let any_client = ClientTrust::default();
-        let tls = Tls::Required(ServerTls::new(pair, &any_client, true).map_err(Cause::Tls)?.config());
+        let allows_tls12 = true;
+        let tls =
+            Tls::Required(ServerTls::new(pair, &any_client, allows_tls12).map_err(Cause::Tls)?.config());
 
         let password = Blob::from(self.password.expose().as_bytes());
         let hsm = lazy_hsm(manager, self.cluster, self.user, password);
@@ -104,9 +106,10 @@ impl XksConfig {
     }
 }
 
-/// Returns a connection to a cluster that is opened on first use, because the cluster may not exist yet.
+/// Returns a connection to a cluster. The connection is opened on first use, because the cluster may not
+/// exist yet.
 fn lazy_hsm(manager: &Arc<ClusterManager>, cluster: String, user: UserName, password: Blob) -> LazyHsm {
-    let epoch = user_epoch(manager, &cluster, user.clone());
+    let read_epoch = login_epoch_reader(manager, &cluster, user.clone());
     let manager = Arc::clone(manager);
 
     LazyHsm::new(
@@ -116,6 +119,6 @@ fn lazy_hsm(manager: &Arc<ClusterManager>, cluster: String, user: UserName, pass
             let sockets = status.nodes.iter().map(|node| Endpoint::Unix(node.socket.clone())).collect();
             Ok(Hsm::new(ClusterConfig::new(&cluster, sockets), user.clone(), password.clone()))
         },
-        epoch,
+        read_epoch,
     )
 }

@@ -1,4 +1,7 @@
 //! Assigns TCP addresses to nodes, and saves them so that a node keeps its address across restarts.
+//!
+//! The address file is JSON, and maps each cluster's name and each node's number to an address. A second copy
+//! of the file is used if the first is missing, corrupt or outdated.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -14,13 +17,16 @@ use strongroom_model::{DEFAULT_PORT, NodeId, limits};
 use strongroom_os::socket::has_whole_loopback_network;
 
 /// How many consecutive ports, starting at the configured one, nodes may use when they share an IP address.
-const SHARED_PORTS: u16 = 1024;
-/// The extension of the address file's copy, which is read if the file is lost.
+const SHARED_PORT_COUNT: u16 = 1024;
+/// The extension of the address file's second copy.
 const COPY_EXTENSION: &str = "copy";
-/// The maximum number of random loopback networks to try for a cluster.
+/// The maximum number of random loopback networks (`127.a.b.0/24`) to try for a cluster.
 const MAX_NETWORKS: usize = 64;
+/// A random loopback network has one of `SECOND_OCTET_COUNT` second octets, starting at this value.
+const MIN_SECOND_OCTET: u8 = 64;
+const SECOND_OCTET_COUNT: u8 = 180;
 /// The values for the last octet of a node's address in a loopback network.
-const HOSTS: std::ops::RangeInclusive<u8> = 10..=250;
+const HOST_OCTETS: std::ops::RangeInclusive<u8> = 10..=250;
 
 /// The section `[network]` of the daemon's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -71,14 +77,14 @@ pub(crate) struct Addresses {
     network: Network,
     file: PathBuf,
     /// The IP address at which other machines reach this machine. Nodes use it if no address is configured.
-    machine: OnceLock<Ipv4Addr>,
+    machine_ip: OnceLock<Ipv4Addr>,
     assigned: Mutex<Assignments>,
 }
 
 /// The address of each node, by cluster name and node number.
 type Assignments = BTreeMap<String, BTreeMap<u16, SocketAddrV4>>;
 
-/// Why a node gets no address.
+/// Why no address can be assigned to a node.
 #[derive(Debug, thiserror::Error)]
 pub enum AddressError {
     #[error("node {node} of cluster {cluster} has the address {address}: choose another")]
@@ -122,8 +128,9 @@ impl Addresses {
             Err(error) => return Err(HomeError::io("read", &file, error)),
         };
 
-        // An outdated file is missing the newer nodes, so add them from the copy. Whole clusters aren't
-        // added, because a user may have removed them from the file on purpose.
+        // If the file is older than the copy, it's missing the newer nodes, so add those from the copy. The
+        // file wins for nodes that are in both. Whole clusters aren't added, because a user may have removed
+        // them from the file on purpose.
         for (cluster, mut nodes) in copy.unwrap_or_default() {
             if let Some(known) = assigned.get_mut(&cluster) {
                 nodes.append(known);
@@ -131,7 +138,7 @@ impl Addresses {
             }
         }
 
-        Ok(Self { network, file, machine: OnceLock::new(), assigned: Mutex::new(assigned) })
+        Ok(Self { network, file, machine_ip: OnceLock::new(), assigned: Mutex::new(assigned) })
     }
 
     /// Returns the configuration.
@@ -139,9 +146,9 @@ impl Addresses {
         &self.network
     }
 
-    /// Sets the IP address at which other machines reach this machine.
-    pub(crate) fn set_machine(&self, address: Ipv4Addr) {
-        let _ = self.machine.set(address);
+    /// Sets the IP address at which other machines reach this machine. Only the first call has an effect.
+    pub(crate) fn set_machine_ip(&self, address: Ipv4Addr) {
+        let _ = self.machine_ip.set(address);
     }
 
     /// Returns the address of a node, if it has one.
@@ -149,17 +156,18 @@ impl Addresses {
         self.assigned.lock().get(cluster)?.get(&node.0).copied()
     }
 
-    /// Returns the address of a node that is published to clients.
+    /// Returns the address under which a node is published to clients.
     ///
-    /// A client replaces `0.0.0.0` with the host that it has connected to, which is wrong for a node on
-    /// another machine. So this machine's address is filled in, if it's known.
+    /// If the node listens on `0.0.0.0`, this machine's IP address is published instead, provided that it's
+    /// known. A client replaces `0.0.0.0` with the host that it has connected to, and that host may be
+    /// another machine.
     pub(crate) fn advertised(&self, cluster: &str, node: NodeId) -> Option<SocketAddrV4> {
         let address = self.get(cluster, node)?;
         if address.ip().is_unspecified()
-            && let Some(machine) = self.machine.get()
-            && !machine.is_loopback()
+            && let Some(machine_ip) = self.machine_ip.get()
+            && !machine_ip.is_loopback()
         {
-            return Some(SocketAddrV4::new(*machine, address.port()));
+            return Some(SocketAddrV4::new(*machine_ip, address.port()));
         }
         Some(address)
     }
@@ -192,7 +200,7 @@ impl Addresses {
         previous: SocketAddrV4,
     ) -> Result<SocketAddrV4, AddressError> {
         let mut assigned = self.assigned.lock();
-        if holder(&assigned, previous).is_none() && probe(previous).is_ok() {
+        if assigned_node(&assigned, previous).is_none() && probe(previous).is_ok() {
             return self.insert(&mut assigned, cluster, node, previous);
         }
 
@@ -215,19 +223,20 @@ impl Addresses {
         Ok(address)
     }
 
-    /// Returns an address for another node of a cluster, without assigning it. `promised` has the addresses
+    /// Returns an address for another node of a cluster, without assigning it. `reserved` lists the addresses
     /// that earlier calls have returned for nodes that don't exist yet.
     pub(crate) fn find(
         &self,
         cluster: &str,
         requested: Option<Ipv4Addr>,
-        promised: &[Ipv4Addr],
+        reserved: &[Ipv4Addr],
     ) -> Result<Ipv4Addr, AddressError> {
         let mut assigned = self.assigned.lock().clone();
-        if !promised.is_empty() {
-            // Treat the promised addresses as taken, under node numbers that are too high for any real node.
+        if !reserved.is_empty() {
+            // Treat the reserved addresses as taken, by assigning them in this copy to node numbers that are
+            // too high for any real node.
             let nodes = (0..=u16::MAX).rev();
-            let addresses = promised.iter().map(|ip| SocketAddrV4::new(*ip, self.network.port));
+            let addresses = reserved.iter().map(|ip| SocketAddrV4::new(*ip, self.network.port));
             assigned.entry(cluster.to_owned()).or_default().extend(nodes.zip(addresses));
         }
 
@@ -247,7 +256,7 @@ impl Addresses {
             Some(requested) if self.network.addresses.contains(&requested) || shared == Some(&requested) => {
                 self.choose_on_interfaces(assigned, &[requested])
             }
-            Some(requested) => self.check_requested(assigned, requested),
+            Some(requested) => self.choose_on_dedicated_ip(assigned, requested),
             None if self.network.addresses.is_empty() => match shared {
                 Some(shared) => self.choose_on_interfaces(assigned, &[*shared]),
                 None => self.choose_on_loopback(assigned, cluster),
@@ -259,9 +268,9 @@ impl Addresses {
     /// Returns the IP address that all nodes share if none is configured. Returns `None` if each node can
     /// have a loopback address of its own.
     fn shared_ip(&self) -> Option<&Ipv4Addr> {
-        match self.machine.get() {
+        match self.machine_ip.get() {
             None if !has_whole_loopback_network() => Some(&Ipv4Addr::LOCALHOST),
-            machine => machine,
+            machine_ip => machine_ip,
         }
     }
 
@@ -284,7 +293,7 @@ impl Addresses {
         }
     }
 
-    /// Writes the copy, and then the address file.
+    /// Saves the assignments in both files.
     fn save(&self, assigned: &Assignments) -> Result<(), AddressError> {
         self.write_files(assigned).map_err(|error| AddressError::NotStored { file: self.file.clone(), error })
     }
@@ -295,14 +304,15 @@ impl Addresses {
         files::replace(&self.file, &text, files::PRIVATE)
     }
 
-    /// Returns the configured port of the `requested` IP address, if neither a node nor a program uses it.
-    fn check_requested(
+    /// Returns the `requested` IP address with the configured port, unless a node or a program uses that
+    /// port.
+    fn choose_on_dedicated_ip(
         &self,
         assigned: &Assignments,
         requested: Ipv4Addr,
     ) -> Result<SocketAddrV4, AddressError> {
         let address = SocketAddrV4::new(requested, self.network.port);
-        if let Some((cluster, node)) = holder(assigned, address) {
+        if let Some((cluster, node)) = assigned_node(assigned, address) {
             return Err(AddressError::Taken { address: requested, cluster: cluster.to_owned(), node });
         }
         probe(address).map_err(|error| AddressError::NotFree { address, error })
@@ -322,13 +332,13 @@ impl Addresses {
         };
         let random_networks = (0..MAX_NETWORKS).map(|_| {
             let [a, b] = random::bytes();
-            [64 + a % 180, b]
+            [MIN_SECOND_OCTET + a % SECOND_OCTET_COUNT, b]
         });
 
         for [a, b] in cluster_network.into_iter().chain(random_networks) {
-            for host in HOSTS {
+            for host in HOST_OCTETS {
                 let address = SocketAddrV4::new(Ipv4Addr::new(127, a, b, host), self.network.port);
-                if holder(assigned, address).is_none()
+                if assigned_node(assigned, address).is_none()
                     && let Ok(address) = probe(address)
                 {
                     return Ok(address);
@@ -345,7 +355,7 @@ impl Addresses {
         addresses: &[Ipv4Addr],
     ) -> Result<SocketAddrV4, AddressError> {
         let mut last_error = None;
-        for offset in 0..SHARED_PORTS {
+        for offset in 0..SHARED_PORT_COUNT {
             let port = match self.network.port {
                 0 => 0,
                 port => port.saturating_add(offset),
@@ -353,7 +363,7 @@ impl Addresses {
 
             for ip in addresses {
                 let address = SocketAddrV4::new(*ip, port);
-                if holder(assigned, address).is_some() {
+                if assigned_node(assigned, address).is_some() {
                     continue;
                 }
 
@@ -368,8 +378,9 @@ impl Addresses {
     }
 }
 
-/// Returns the cluster and the node to which an address is assigned. Port 0 is never taken.
-fn holder(assigned: &Assignments, address: SocketAddrV4) -> Option<(&str, u16)> {
+/// Returns the cluster and the node to which an address is assigned. Port 0 stands for any free port, so it's
+/// never taken.
+fn assigned_node(assigned: &Assignments, address: SocketAddrV4) -> Option<(&str, u16)> {
     if address.port() == 0 {
         return None;
     }
@@ -388,7 +399,7 @@ fn probe(address: SocketAddrV4) -> io::Result<SocketAddrV4> {
 }
 
 // The nodes of a cluster must fit into one loopback network.
-const _: () = assert!(limits::MAX_NODES < *HOSTS.end() as usize - *HOSTS.start() as usize);
+const _: () = assert!(limits::MAX_NODES < *HOST_OCTETS.end() as usize - *HOST_OCTETS.start() as usize);
 
 #[cfg(test)]
 mod tests {

@@ -1,4 +1,5 @@
-//! Tracks the condition of each node, and marks its changes in the console's timeline.
+//! Tracks the [`Condition`] of each node, and adds a mark (an annotated event) to the console's timeline for
+//! each change.
 
 use std::collections::BTreeMap;
 
@@ -9,13 +10,13 @@ use strongroom_monitor::{Mark, MarkKind, Moment};
 
 use super::ClusterService;
 
-/// The descriptions that a node's status has among its faults while the node is stopped or disconnected.
+/// The entries in [`NodeStatus::faults`] for a node that is stopped or disconnected.
 pub(super) const STOPPED: &str = "is stopped";
 pub(super) const DISCONNECTED: &str = "is disconnected from its cluster";
 
-/// The thresholds by which slow commits are described, in seconds. Using few different texts lets the
-/// timeline merge the marks that a slow disk causes.
-const SLOW_COMMIT_THRESHOLDS: [f64; 7] = [0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0];
+/// The mark of a slow commit names the highest of these thresholds that the commit has reached, instead of
+/// the exact duration. Equal texts let the timeline merge the many marks that a slow disk causes.
+const SLOW_COMMIT_THRESHOLDS_SECONDS: [f64; 7] = [0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0];
 
 /// The health of a node, with the time and the cause of its last change.
 #[derive(Clone, Debug)]
@@ -24,9 +25,9 @@ pub(crate) struct Condition {
     pub(crate) state: NodeState,
     /// Whether the node is disconnected because of etcd, in which case no command can reconnect it.
     pub(crate) has_lost_etcd: bool,
-    /// The node's other faults, each as a phrase that completes a sentence like "Node 1 …".
+    /// The node's faults other than its `state`, each as a phrase that completes a sentence like "Node 1 …".
     pub(crate) faults: Vec<String>,
-    /// Whether the node is on this machine and responds to requests, so that the daemon can count its errors.
+    /// Whether the daemon can count the node's calls and errors: the node is on this machine, and responds.
     pub(crate) is_counted: bool,
     /// When the condition started, or `None` if it hasn't changed since the cluster started.
     pub(crate) since: Option<Moment>,
@@ -36,15 +37,16 @@ pub(crate) struct Condition {
 
 impl Condition {
     /// Compares two conditions, ignoring their times and causes.
-    fn is_same(&self, other: &Self) -> bool {
+    fn has_same_health(&self, other: &Self) -> bool {
         self.state == other.state && self.has_lost_etcd == other.has_lost_etcd && self.faults == other.faults
     }
 }
 
 impl ClusterService {
-    /// Returns the condition of each node, including the nodes on other machines.
-    pub(crate) fn conditions(&self) -> BTreeMap<NodeId, Condition> {
-        // A thread that is injecting a fault updates the conditions itself, and knows the cause.
+    /// Updates and returns the condition of each node, including the nodes on other machines.
+    pub(crate) fn refresh_conditions(&self) -> BTreeMap<NodeId, Condition> {
+        // Skip the update while another thread is injecting a fault. That thread updates the conditions
+        // itself, and can record the cause of the change.
         if let Some(_injecting) = self.injecting.try_lock() {
             self.update_conditions(None);
         }
@@ -53,7 +55,7 @@ impl ClusterService {
 
     /// Adds marks to the timeline for the changes of nodes and the slow commits that aren't marked yet.
     pub(crate) fn update_timeline(&self) {
-        self.conditions();
+        self.refresh_conditions();
         self.interceptor.evict_lost_nodes(Moment::now());
 
         for commit in self.cluster.take_slow_commits() {
@@ -63,7 +65,7 @@ impl ClusterService {
 
     fn mark_slow_commit(&self, commit: &SlowCommit) {
         let seconds = (commit.for_store + commit.for_nodes).as_secs_f64();
-        let threshold = SLOW_COMMIT_THRESHOLDS.into_iter().rfind(|threshold| *threshold <= seconds);
+        let threshold = SLOW_COMMIT_THRESHOLDS_SECONDS.into_iter().rfind(|threshold| *threshold <= seconds);
         let text = format!("A commit waited for more than {} s", threshold.unwrap_or(0.0));
 
         let cause = if !self.cluster.is_shared() {
@@ -92,9 +94,9 @@ impl ClusterService {
             let node = status.node;
             let current = self.condition_of(status, cause, reaches_etcd);
             let condition = match previous.remove(&node) {
-                Some(old) if old.is_same(&current) => old,
+                Some(old) if old.has_same_health(&current) => old,
                 Some(old) => {
-                    for (kind, change) in changes(&old, &current) {
+                    for (kind, change) in describe_changes(&old, &current) {
                         self.mark_node(node, kind, &change, current.cause.clone(), now);
                     }
                     Condition { since: Some(now), ..current }
@@ -119,8 +121,8 @@ impl ClusterService {
         self.interceptor.timeline.mark(mark, now);
     }
 
-    /// Derives a node's condition from its status. Unless `reaches_etcd` is set, the state of nodes on other
-    /// machines may be outdated.
+    /// Derives a node's condition from its status. `reaches_etcd` is false while this machine is cut off from
+    /// etcd, in which case the status of a node on another machine may be outdated.
     fn condition_of(&self, status: NodeStatus, cause: Option<&str>, reaches_etcd: bool) -> Condition {
         let has_lost_etcd = self.has_lost_etcd(&status);
         let is_counted =
@@ -169,8 +171,8 @@ impl ClusterService {
     }
 }
 
-/// Returns the command that causes a fault. The arguments are left out, so that several nodes can have the
-/// same cause.
+/// Returns the command that injects a fault. The arguments are left out, so that the same fault in several
+/// nodes has the same cause, and is reported once.
 pub(crate) fn fault_command(fault: Fault) -> String {
     let subcommand = match fault {
         Fault::Stop => "stop",
@@ -187,7 +189,7 @@ pub(crate) fn fault_command(fault: Fault) -> String {
 }
 
 /// Describes how a node's condition has changed. Each phrase completes a sentence like "Node 1 …".
-fn changes(old: &Condition, new: &Condition) -> Vec<(MarkKind, String)> {
+fn describe_changes(old: &Condition, new: &Condition) -> Vec<(MarkKind, String)> {
     let mut changes = Vec::new();
 
     if old.state != new.state {

@@ -38,18 +38,21 @@ pub enum ServiceError {
     #[error(
         "node {} of cluster {cluster} wasn't removed: {error}{}",
         node.0,
-        listening.as_ref().map(|error| format!("; it can't listen any more either: {error}")).unwrap_or_default()
+        listen_error.as_ref().map(|error| format!("; it can't listen any more either: {error}")).unwrap_or_default()
     )]
     NodeNotRemoved {
         cluster: String,
         node: NodeId,
         error: Box<ClusterError>,
-        listening: Option<Box<HomeError>>,
+        /// Why the node couldn't resume listening after the failed removal, if it couldn't.
+        listen_error: Option<Box<HomeError>>,
     },
+    /// A password reset was requested for the cluster of KMS or Private CA.
     #[error("the daemon sets the passwords of cluster {cluster} itself, and its users are never locked")]
     ServiceUsers { cluster: String },
     #[error("cluster {cluster} belongs to an AWS API, so it wasn't deleted: {hint}")]
     OwnedByApi { cluster: String, hint: &'static str },
+    /// The daemon was asked to switch to a new CA, but only the customer can sign this cluster's certificate.
     #[error("your own CA certifies cluster {cluster}: name a new one with `strongroom cluster initialize`")]
     CustomerCa { cluster: String },
     #[error("responses can be delayed by at most {MAX_DELAY_MS} ms, not {ms}")]

@@ -13,8 +13,9 @@ use super::conditions::{DISCONNECTED, STOPPED};
 use super::{ClusterService, NodeEntry, ServiceError};
 
 impl ClusterService {
-    /// Injects a fault into a node, or clears one. `cause` tells the console's user who requested the fault.
-    pub(crate) fn fault(&self, id: NodeId, fault: Fault, cause: &str) -> Result<(), ServiceError> {
+    /// Injects a fault into a node, or clears one. `cause` is the sentence with which the console reports who
+    /// requested the fault.
+    pub(crate) fn apply_fault(&self, id: NodeId, fault: Fault, cause: &str) -> Result<(), ServiceError> {
         let _change_guard = self.change_lock()?;
         let _injecting = self.injecting.lock();
 
@@ -65,7 +66,8 @@ impl ClusterService {
         self.start_node(id)?;
         self.set_disconnected(id, false)?;
 
-        // This fails if another program uses the port, which `strongroom status` reports.
+        // Listening fails if another program uses the port. The faults are cleared anyway, so only log the
+        // error. `strongroom status` reports it too.
         if let Err(error) = self.listen_for_tls(id) {
             tracing::warn!("{}: {error}", self.describe_node(id));
         }
@@ -98,8 +100,9 @@ impl ClusterService {
         }
 
         let node = self.cluster.start_node(id)?;
+        let is_added = false;
         let started =
-            self.logs.attach(self.cluster.name(), &node, false).and_then(|()| self.start_listening(node));
+            self.logs.attach(self.cluster.name(), &node, is_added).and_then(|()| self.start_listening(node));
         if let Err(error) = started {
             self.stop_unreachable_node(id);
             return Err(error.into());
@@ -141,8 +144,8 @@ impl ClusterService {
         Ok(())
     }
 
-    /// Removes the token from its slot. This closes the sessions of all processes, which destroys their
-    /// session keys and multi-part operations.
+    /// Simulates removing the PKCS#11 token from its slot. This closes the sessions of all processes, which
+    /// destroys their session keys and multi-part operations.
     pub(crate) fn remove_token(&self) {
         self.interceptor.token.remove();
         self.watch_requests();
@@ -159,7 +162,7 @@ impl ClusterService {
     }
 
     /// Turns the nodes' interception of requests on or off, depending on whether a fault plan, a capacity
-    /// limit or a recording needs it.
+    /// limit or a recording needs it. Also tells each node whether its capacity is limited.
     pub(crate) fn watch_requests(&self) {
         let node_entries = self.node_entries.lock();
         for node_entry in node_entries.values() {
@@ -182,13 +185,13 @@ impl ClusterService {
         statistics.unwrap_or_default()
     }
 
-    /// Returns how often faults of each kind have happened.
-    pub(crate) fn faults_happened(&self) -> BTreeMap<&'static str, u64> {
+    /// Returns how many times each kind of fault has fired.
+    pub(crate) fn fired_fault_counts(&self) -> BTreeMap<&'static str, u64> {
         self.interceptor.faults_happened()
     }
 
     /// Returns the number of faults in the cluster's nodes and in its fault plan.
-    pub(crate) fn active_faults(&self) -> u64 {
+    pub(crate) fn active_fault_count(&self) -> u64 {
         let in_nodes: usize =
             self.node_entries.lock().values().map(|entry| entry.fault_descriptions().len()).sum();
         let in_plan =
@@ -224,7 +227,7 @@ impl ClusterService {
         plans.iter().flatten().map(|plan| self.status_of_plan(plan)).collect()
     }
 
-    /// Returns the state of a plan, whether the plan is active, suspended or over.
+    /// Returns the state of a plan, whether the plan is active, is suspended or has ended.
     pub(crate) fn status_of_plan(&self, plan: &RunningPlan) -> FaultPlanStatus {
         let mut problems = plan.evaluator.problems();
         if strongroom_model::is_service_cluster(self.cluster.name()) {

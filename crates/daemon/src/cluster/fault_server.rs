@@ -27,6 +27,7 @@ pub(crate) type Handler = dyn Fn(FaultRequest) -> Result<ControlResponse, Reques
 /// The listeners of one cluster. Dropping the server closes them.
 pub(super) struct FaultServer {
     listeners: Vec<Listening>,
+    /// Whether the clients' faults may also affect other clusters and the AWS APIs.
     is_daemon_wide: bool,
 }
 
@@ -36,8 +37,8 @@ impl ClusterService {
         self.fault_server.lock().as_ref().is_some_and(|server| server.is_daemon_wide)
     }
 
-    /// Starts the fault server, replacing any earlier one. Returns the TCP port, or `None` if the nodes have
-    /// no TCP addresses.
+    /// Starts the fault server on the local `socket` and on the TCP `port`, replacing any earlier server.
+    /// Returns the port that was bound, or `None` if the nodes have no TCP addresses.
     pub(crate) fn allow_remote_faults(
         &self,
         socket: &Path,
@@ -75,6 +76,7 @@ impl ClusterService {
 }
 
 impl FaultServer {
+    /// Starts accepting connections on `listener`. `tls` is `None` for the local socket.
     fn serve(
         &mut self,
         cluster: &str,
@@ -90,10 +92,11 @@ impl FaultServer {
 }
 
 /// The state that the connections of one listener share. Each connection holds an `Arc` of it, so the
-/// reference count limits the number of connections.
+/// reference count serves as the connection count.
 struct Responder {
     cluster: String,
-    /// The cluster's TLS policy. A strong reference would keep the store of a deleted cluster open.
+    /// The cluster's TLS policy. The reference is weak, because a strong one would keep the store of a
+    /// deleted cluster open.
     tls: Option<Weak<TlsPolicy>>,
     handler: Arc<Handler>,
 }
@@ -109,7 +112,8 @@ impl Responder {
             return;
         }
 
-        // If the thread can't start, the connection is closed, and the client reports the failure.
+        // Ignore a failure to start the thread. The connection is then closed, and the client reports the
+        // error.
         let responder = Arc::clone(self);
         let _ = thread::Builder::new().name("fault".to_owned()).spawn(move || {
             if let Err(error) = responder.respond(stream) {
@@ -121,7 +125,8 @@ impl Responder {
     fn respond(&self, stream: Stream) -> io::Result<()> {
         let connection = match &self.tls {
             Some(policy) => {
-                // The strong reference must be gone before the handshake, which can take long.
+                // Drop the strong reference before the handshake, so that a slow client can't keep the store
+                // of a deleted cluster open.
                 let tls = policy.upgrade().map(|current_tls| current_tls());
                 let tls = tls.ok_or(io::ErrorKind::NotConnected)?.map_err(io::Error::other)?;
                 let session = tls.session().map_err(io::Error::other)?;

@@ -58,7 +58,8 @@ impl ClusterService {
         let node = self.add_member(address)?;
         let id = node.id();
 
-        let attached = self.logs.attach(self.cluster.name(), &node, true);
+        let is_added = true;
+        let attached = self.logs.attach(self.cluster.name(), &node, is_added);
         if let Err(error) = attached.and_then(|()| self.start_listening(Arc::clone(&node))) {
             self.undo_add_member(&node);
             return Err(error.into());
@@ -79,7 +80,8 @@ impl ClusterService {
         }
         let node = self.cluster.add_node().inspect_err(|_| self.addresses.free(name, expected_id))?;
 
-        // The ID differs if another machine has added a node in the meantime.
+        // If another machine has added a node in the meantime, this node has received a different ID, so its
+        // address must be assigned again.
         if node.id() != expected_id {
             self.addresses.free(name, expected_id);
             if address.is_some() || self.has_addresses() {
@@ -116,18 +118,18 @@ impl ClusterService {
         }
 
         if is_remote {
-            // The node's own machine shuts the node down, if that machine is still running.
+            // Only end the node's membership. Its own machine then shuts it down, if that machine is running.
             return Ok(self.cluster.remove_node(id)?);
         }
 
         self.drain_node(id);
         if let Err(error) = self.cluster.remove_node(id) {
-            let listening = self.listen_again(id).err().map(Box::new);
+            let listen_error = self.listen_again(id).err().map(Box::new);
             return Err(ServiceError::NodeNotRemoved {
                 cluster: self.name(),
                 node: id,
                 error: Box::new(error),
-                listening,
+                listen_error,
             });
         }
 
@@ -139,7 +141,8 @@ impl ClusterService {
     /// Shuts down the local nodes that another machine has removed from the cluster.
     pub(crate) fn shut_down_removed_nodes(&self) {
         for id in self.cluster.drop_removed_nodes() {
-            // The node is disconnected, so its clients have already switched to other nodes.
+            // Close the connections without waiting for calls. The node is disconnected from the cluster, so
+            // its clients have already switched to other nodes.
             if let Some(connections) = self.stop_listening(id) {
                 connections.sever();
             }
@@ -154,11 +157,11 @@ impl ClusterService {
     fn drain_node(&self, id: NodeId) {
         let Some(connections) = self.stop_listening(id) else { return };
 
-        let busy = connections.wait(Instant::now() + REMOVAL_GRACE);
-        if busy > 0 {
+        let busy_connections = connections.wait(Instant::now() + REMOVAL_GRACE);
+        if busy_connections > 0 {
             connections.sever();
             tracing::warn!(
-                "{}: {busy} connections were still busy after {} s and were closed",
+                "{}: {busy_connections} connections were still busy after {} s and were closed",
                 self.describe_node(id),
                 REMOVAL_GRACE.as_secs()
             );
@@ -179,6 +182,7 @@ impl ClusterService {
         if !self.has_node(id) {
             return Err(self.no_such_node(id));
         }
+        // A working node on another machine keeps the cluster available.
         if self.cluster.other_nodes().iter().any(|other| other.connected) {
             return Ok(());
         }
@@ -190,7 +194,7 @@ impl ClusterService {
         self.check_another_serves(&node_entries, id)
     }
 
-    /// Checks that another local node is at least as healthy as the node to be removed.
+    /// Checks that the node `id` is stopped anyway, or that another local node is at least as healthy.
     fn check_another_serves(
         &self,
         node_entries: &BTreeMap<NodeId, NodeEntry>,

@@ -1,4 +1,7 @@
 //! A cluster that the daemon serves: its nodes, their sockets, and the faults injected into them.
+//!
+//! This file has the state of a [`ClusterService`], and its start, backups and status. Most submodules add
+//! the methods for one subject.
 
 pub(crate) mod addresses;
 mod conditions;
@@ -41,7 +44,7 @@ pub(crate) use error::{NotServedError, ServiceError};
 /// How long a node that is being removed may take to finish its calls in progress.
 const REMOVAL_GRACE: Duration = Duration::from_secs(30);
 
-/// How long other machines leave a scheduled backup to the machine that has claimed it.
+/// After a machine has claimed a scheduled backup, the other machines skip that backup for this long.
 pub(crate) const BACKUP_CLAIM_SECONDS: u64 = 60;
 
 /// A running cluster, together with the listeners through which clients reach its nodes.
@@ -53,7 +56,7 @@ pub(crate) struct ClusterService {
     cluster: Arc<Cluster>,
     tls_policy: Arc<TlsPolicy>,
     fault_server: Mutex<Option<fault_server::FaultServer>>,
-    /// The last fault plan that came from a remote client whose faults must stay within this cluster.
+    /// The last *confined* fault plan: one from a remote client whose faults may affect only this cluster.
     pub(crate) confined_plan: Mutex<std::sync::Weak<strongroom_daemon_listener::RunningPlan>>,
     interceptor: Arc<ClusterInterceptor>,
     node_entries: Mutex<BTreeMap<NodeId, NodeEntry>>,
@@ -69,7 +72,7 @@ pub(crate) struct ClusterService {
     is_being_deleted: AtomicBool,
 }
 
-/// The state behind the change lock, which each change checks first.
+/// The state that the change lock protects. Each change first checks that the cluster wasn't removed.
 #[derive(Default)]
 struct ChangeLock {
     is_removed: bool,
@@ -109,8 +112,8 @@ impl ClusterService {
             }
         }
 
-        // Start all audit logs before any node serves, because the other nodes also log an action on one
-        // node.
+        // Open all audit logs before any node serves, because an action on one node is also recorded in the
+        // logs of the other nodes.
         let nodes = cluster.nodes();
         for node in &nodes {
             logs.attach(cluster.name(), node, is_restored)?;
@@ -137,7 +140,7 @@ impl ClusterService {
         };
 
         service.publish_addresses();
-        service.publish_quirks(true);
+        service.publish_quirks();
         for node in nodes {
             service.start_listening(node)?;
         }
@@ -164,18 +167,22 @@ impl ClusterService {
         }
     }
 
-    /// Writes the cluster's quirks to a file, for modules that haven't reached a node yet. Removes the file
-    /// if the cluster's profile has no quirks, or if `exists` is false.
+    /// Publishes the cluster's quirks (the optional behaviors of CloudHSM that it imitates) in a file, for
+    /// PKCS#11 modules that haven't reached a node yet. Only the `cloudhsm` profile has quirks.
     ///
-    /// The file stays while the daemon is down, because a module must then fail in the way that the profile
-    /// prescribes.
-    fn publish_quirks(&self, exists: bool) {
+    /// The file isn't removed when the daemon stops, because a module must then fail in the way that the
+    /// profile prescribes.
+    fn publish_quirks(&self) {
         let info = self.cluster.info();
-        let path = quirks_file::path(&self.home.sockets(), &info.name);
-
-        let has_quirks = exists && info.profile == Profile::CloudHsm;
+        let has_quirks = info.profile == Profile::CloudHsm;
         let content =
             if has_quirks { Some(quirks_file::content(info.cloudhsm_options.quirks)) } else { None };
+        self.update_quirks_file(content);
+    }
+
+    /// Writes the file of [`Self::publish_quirks`], or removes the file if `content` is `None`.
+    fn update_quirks_file(&self, content: Option<String>) {
+        let path = quirks_file::path(&self.home.sockets(), self.cluster.name());
         if fs::read_to_string(&path).ok() == content {
             return;
         }
@@ -197,8 +204,8 @@ impl ClusterService {
         &self.cluster
     }
 
-    /// Returns the cluster's entry for the inventory: its serial number, and its nodes on this machine.
-    pub(crate) fn listing(&self) -> ListedCluster {
+    /// Returns the cluster's entry for the inventory, the list of what the installation must have.
+    pub(crate) fn inventory_entry(&self) -> ListedCluster {
         let nodes = self.cluster.own_nodes().into_iter().map(|node| node.0).collect();
         ListedCluster {
             serial: Some(self.cluster.info().serial),
@@ -208,7 +215,7 @@ impl ClusterService {
         }
     }
 
-    /// Returns the cluster's certificates, or `None` if it has no key.
+    /// Returns the cluster's certificates, or `None` if the cluster has no TLS key.
     pub(crate) fn certificates(&self) -> Option<Certificates> {
         self.cluster.certificates()
     }
@@ -281,6 +288,8 @@ impl ClusterService {
     fn node_statuses(&self) -> Vec<NodeStatus> {
         let mut nodes: Vec<_> =
             self.node_entries.lock().iter().map(|(id, entry)| self.node_status(*id, entry)).collect();
+
+        // If this machine has stopped using the cluster's store in etcd, its nodes receive no more changes.
         if self.cluster.stopped().is_some() {
             for node in nodes.iter_mut().filter(|node| node.state == NodeState::Running) {
                 node.state = NodeState::Disconnected;
@@ -322,7 +331,8 @@ impl ClusterService {
         open_connections.iter().map(|connections| connections.wait(deadline)).sum()
     }
 
-    /// Waits until no other thread is changing the cluster, and locks it. Fails if the cluster was removed.
+    /// Waits until no other thread is changing the cluster, and takes the change lock. Fails if the cluster
+    /// was removed.
     fn change_lock(&self) -> Result<MutexGuard<'_, ChangeLock>, ServiceError> {
         let change_lock = self.change_lock.lock();
         if change_lock.is_removed {
@@ -331,6 +341,7 @@ impl ClusterService {
         Ok(change_lock)
     }
 
+    /// Creates a backup. The caller must hold the change lock.
     fn create_backup(&self, backups: &Backups, reason: BackupReason) -> Result<BackupInfo, ServiceError> {
         let backup = backups.create(&self.cluster, reason)?;
         self.mark_backup(&backup);
@@ -364,8 +375,8 @@ impl ClusterService {
 
         let mut listener =
             Listener::start(self.cluster.name(), &node, &path, &interceptor, &self.shared_state)?;
-        // Another program may have taken the port while the daemon was down. That isn't fatal, because the
-        // node's socket and the other nodes still work.
+        // Another program may have taken the port while the daemon was down. Only log that error, because the
+        // node's local socket and the other nodes still work.
         if let Some(address) = self.address(id)
             && let Err(error) = listener.start_tls(address, &self.tls_policy)
         {

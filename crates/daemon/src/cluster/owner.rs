@@ -1,5 +1,5 @@
-//! Actions that the daemon's owner can perform on a cluster without logging in. The audit logs record each
-//! one.
+//! Actions that the daemon's owner (the system user who runs it) can perform on a cluster without logging in.
+//! The audit logs record each action.
 
 use parking_lot::MutexGuard;
 use strongroom_cluster::{Cluster, ClusterError};
@@ -27,23 +27,29 @@ impl ClusterService {
         })
     }
 
-    /// Sets the password of a service's crypto user and of the officer, and exempts both from lockouts.
+    /// Sets the password of the crypto user and the officer in the cluster of KMS or Private CA, and exempts
+    /// both users from lockouts.
     pub(crate) fn set_service_passwords(&self, user: UserName, password: &[u8]) -> Result<(), ServiceError> {
-        // The crypto user comes first: a cluster without that user isn't the service's, so the call must fail
-        // before the officer is changed.
+        // Change the crypto user first. A cluster without that user doesn't belong to the service, so the
+        // call must fail before it changes the officer.
         for (role, user) in [(Role::CryptoUser, user), (Role::Admin, UserName::first_officer())] {
-            if self.cluster.set_service_password(role, &user, password)? {
-                self.record(&OwnerAction::ResetPassword { role, user, removed_mfa: false });
+            let has_changed = self.cluster.set_service_password(role, &user, password)?;
+            if has_changed {
+                self.record_action(&OwnerAction::ResetPassword { role, user, removed_mfa: false });
             }
         }
         Ok(())
     }
 
-    /// Replaces the masking key. The audit record is written before the replacement is complete, because
-    /// after a crash the next start finishes the replacement.
-    pub(crate) fn replace_masking_key(&self, root: &SealingKey) -> Result<(), ServiceError> {
+    /// Replaces the masking key, which encrypts the cluster's key material.
+    ///
+    /// The audit record is written as soon as the new key is in use, before all records are re-encrypted.
+    /// From that point on, the replacement can't be undone: after a crash, the next start finishes it.
+    pub(crate) fn replace_masking_key(&self, root_key: &SealingKey) -> Result<(), ServiceError> {
         let _change_guard = self.start_action()?;
-        Ok(self.cluster.replace_masking_key(root, || self.record(&OwnerAction::ReplaceMaskingKey))?)
+        Ok(self
+            .cluster
+            .replace_masking_key(root_key, || self.record_action(&OwnerAction::ReplaceMaskingKey))?)
     }
 
     /// Fails if the cluster belongs to an AWS API, whose records refer to it.
@@ -68,7 +74,7 @@ impl ClusterService {
     ) -> Result<(), ServiceError> {
         let _change_guard = self.start_action()?;
         act(&self.cluster)?;
-        self.record(action);
+        self.record_action(action);
         Ok(())
     }
 
@@ -81,7 +87,7 @@ impl ClusterService {
     }
 
     /// Records a completed action in the audit logs. If writing fails, the logs write the record later.
-    pub(super) fn record(&self, action: &OwnerAction) {
+    pub(super) fn record_action(&self, action: &OwnerAction) {
         if let Err(error) = self.logs.record_owner(self.cluster.name(), action) {
             tracing::warn!("cluster {}: an audit record is written later: {error}", self.cluster.name());
         }

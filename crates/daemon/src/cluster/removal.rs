@@ -20,8 +20,8 @@ impl ClusterService {
         self.shut_down_within(REMOVAL_GRACE, last_step)
     }
 
-    /// Runs `remove`. If `remove` shuts the cluster down, the audit logs record a deletion by the daemon's
-    /// owner.
+    /// Runs `remove`. If `remove` shuts the cluster down, the audit logs record the shutdown as a deletion by
+    /// the daemon's owner.
     pub(crate) fn audit_as_deletion<T>(self: Arc<Self>, remove: impl FnOnce() -> T) -> T {
         self.is_being_deleted.store(true, Ordering::Release);
 
@@ -55,9 +55,9 @@ impl ClusterService {
         }
 
         change_lock.is_removed = true;
-        self.publish_quirks(false);
+        self.update_quirks_file(None);
         if self.is_being_deleted.load(Ordering::Acquire) {
-            self.record(&OwnerAction::DeleteCluster);
+            self.record_action(&OwnerAction::DeleteCluster);
         }
 
         let node_entries = std::mem::take(&mut *self.node_entries.lock());
@@ -68,20 +68,23 @@ impl ClusterService {
             self.addresses.free(self.cluster.name(), id);
         }
 
-        // The logs of stopped nodes are still open, and Windows can't move a directory with an open file.
+        // Close the logs that stopped nodes still have open, because Windows can't move a directory with an
+        // open file.
         self.logs.sync();
-        self.logs.remove_cluster(self.cluster.name(), false);
+        let delete_files = false;
+        self.logs.remove_cluster(self.cluster.name(), delete_files);
         Ok(())
     }
 
-    /// Stops accepting calls, waits up to `grace` for the calls in progress, and closes what is still open.
+    /// Stops accepting calls, waits up to `grace` for the calls in progress, and closes any remaining
+    /// connections.
     fn drain(&self, grace: Duration) {
         self.stop();
 
         let busy = self.wait(Instant::now() + grace);
         if busy > 0 {
-            // The last backup may miss the changes of these calls, so no client may receive a response to
-            // them.
+            // Close the connections, so that no client receives a response to these calls. Their changes may
+            // be missing from the last backup, and so must not be acknowledged.
             self.close_connections();
             tracing::warn!(
                 "cluster {}: {busy} connections were still busy after {} s and were closed",
@@ -91,8 +94,8 @@ impl ClusterService {
         }
     }
 
-    /// Creates the cluster's last backup. Only for the `last_step` of [`Self::shut_down`], which holds the
-    /// change lock.
+    /// Creates the cluster's last backup. Call this only from the `last_step` of [`Self::shut_down`], which
+    /// holds the change lock.
     pub(crate) fn create_last_backup(&self, backups: &Backups) -> Result<(), ServiceError> {
         self.create_backup(backups, BackupReason::NodeRemoved).map(drop)
     }

@@ -12,9 +12,10 @@ use strongroom_tls::pki_types::{
 };
 use strongroom_tls::{ClientTrust, Pair, ServerTls};
 
-/// ECDSA with each curve and hash that a trust anchor may use. The verifiers in *ring* cover neither P-521
-/// nor SHA-512, and don't accept compressed points.
-static ECDSA: [&dyn SignatureVerificationAlgorithm; 9] = {
+/// ECDSA verifiers for each curve and hash that a trust anchor (a CA for client certificates) may use. They
+/// are needed because the verifiers in *ring* cover neither P-521 nor SHA-512, and don't accept compressed
+/// points.
+static ECDSA_VERIFIERS: [&dyn SignatureVerificationAlgorithm; 9] = {
     use alg_id::{ECDSA_P256, ECDSA_P384, ECDSA_P521, ECDSA_SHA256, ECDSA_SHA384, ECDSA_SHA512};
     [
         &Ecdsa { curve: ECDSA_P256, hash: ECDSA_SHA256 },
@@ -29,7 +30,8 @@ static ECDSA: [&dyn SignatureVerificationAlgorithm; 9] = {
     ]
 };
 
-/// Verifies the signatures in client certificates with the same code that has checked their trust anchor.
+/// Verifies the signatures in client certificates. It uses the same code that checks a trust anchor when the
+/// anchor is registered.
 #[derive(Debug)]
 struct Ecdsa {
     curve: AlgorithmIdentifier,
@@ -38,6 +40,7 @@ struct Ecdsa {
 
 /// A TLS configuration, along with the state from which it was built.
 struct CachedTls {
+    /// The version of the record with the cluster's TLS key and certificate.
     identity_version: Option<Revision>,
     trust: TrustedClients,
     tls: ServerTls,
@@ -45,9 +48,9 @@ struct CachedTls {
 
 /// Returns a function that yields the cluster's current TLS configuration.
 ///
-/// Each handshake calls the function, because the cluster's certificate and its trust anchors can change,
-/// even from another machine. The configuration is rebuilt only after such a change.
-pub(crate) fn for_cluster(cluster: &Arc<Cluster>, tls12: bool) -> Arc<TlsPolicy> {
+/// Each handshake calls the function, because the cluster's certificate and its trust anchors can change at
+/// any time, even through another machine. The configuration is rebuilt only after such a change.
+pub(crate) fn for_cluster(cluster: &Arc<Cluster>, allows_tls12: bool) -> Arc<TlsPolicy> {
     let cluster = Arc::clone(cluster);
     let cache: Mutex<Option<CachedTls>> = Mutex::default();
 
@@ -63,20 +66,24 @@ pub(crate) fn for_cluster(cluster: &Arc<Cluster>, tls12: bool) -> Arc<TlsPolicy>
             return Ok(cached.tls.clone());
         }
 
-        let tls = build(&cluster, &trust, tls12)?;
+        let tls = build(&cluster, &trust, allows_tls12)?;
         *cache = Some(CachedTls { identity_version, trust, tls: tls.clone() });
         Ok(tls)
     })
 }
 
-fn build(cluster: &Cluster, trust: &TrustedClients, tls12: bool) -> Result<ServerTls, AcceptError> {
+fn build(cluster: &Cluster, trust: &TrustedClients, allows_tls12: bool) -> Result<ServerTls, AcceptError> {
     let Some(identity) = cluster.tls_identity() else {
         return Err(AcceptError::NoCertificate { cluster: cluster.name().to_owned() });
     };
 
-    let trust = ClientTrust { anchors: trust.anchors.clone(), enforced: trust.enforced, algorithms: &ECDSA };
+    let trust = ClientTrust {
+        anchors: trust.anchors.clone(),
+        enforced: trust.enforced,
+        algorithms: &ECDSA_VERIFIERS,
+    };
     Pair::new(identity.chain, identity.key.as_ref())
-        .and_then(|pair| ServerTls::new(pair, &trust, tls12))
+        .and_then(|pair| ServerTls::new(pair, &trust, allows_tls12))
         .map_err(|error| AcceptError::UnusableCertificate { cluster: cluster.name().to_owned(), error })
 }
 

@@ -18,6 +18,15 @@ use crate::manager::confirmed_time::ConfirmedTime;
 use crate::manager::faults::clock::HsmClocks;
 use crate::manager::unavailable::UnavailableError;
 
+/// What the CloudHSM API's record of a cluster says about the cluster's HSMs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClusterRecord {
+    /// The cluster has at least one HSM, so the daemon should be serving it.
+    WithHsms,
+    /// The cluster has no HSMs or was deleted, so its data exists at most in backups.
+    WithoutHsms,
+}
+
 /// How long a command waits for a service's background work, which a hanging node can block.
 const SCHEDULED_WORK_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -53,7 +62,7 @@ pub enum RestartError {
 }
 
 impl ClusterManager {
-    /// Connects the AWS APIs to the manager, and includes their records in backups.
+    /// Connects the AWS APIs to the manager, and includes their records in backups. Call this only once.
     pub(crate) fn register_apis(&self, apis: Weak<dyn ApiHost>) {
         self.backups.set_record_source(apis.clone());
         let _ = self.apis.set(apis);
@@ -67,6 +76,7 @@ impl ClusterManager {
     /// Waits until KMS and Private CA have finished, or failed, the background work that is scheduled up to
     /// now.
     pub(crate) fn finish_scheduled_work(&self) {
+        // Only KMS and Private CA have a cluster of their own.
         let apis = AwsApi::ALL.into_iter().filter(|api| api.own_cluster().is_some());
         for service in apis.filter_map(|api| self.apis()?.service(api)) {
             if !service.worker().flush(SCHEDULED_WORK_TIMEOUT) {
@@ -75,8 +85,9 @@ impl ClusterManager {
         }
     }
 
-    /// Creates the cluster of KMS or Private CA early, if `name` is that cluster and no key has needed it
-    /// yet. A test can then stop the cluster's nodes before the first call.
+    /// If `name` is the cluster of KMS or Private CA and doesn't exist yet, creates it. The services
+    /// otherwise create their clusters on first use, but a test may want to stop the nodes before its first
+    /// call.
     pub(crate) fn create_service_cluster(&self, name: &str) {
         if self.served(name).is_some() {
             return;
@@ -99,7 +110,8 @@ impl ClusterManager {
         &self.confirmed_time
     }
 
-    /// Returns the key that seals the secrets of KMS.
+    /// Returns the key that seals the secrets of KMS. It's derived from the installation's first root key, so
+    /// a rotation of the root keys doesn't change it.
     pub(crate) fn kms_key(&self) -> SealingKey {
         self.keys().first_root().derive("kms")
     }
@@ -107,8 +119,10 @@ impl ClusterManager {
     /// Returns the password of Private CA's user in its cluster. The password is derived from the first root
     /// key, so it's the same on all machines and after a restore.
     pub(crate) fn private_ca_password(&self) -> Blob {
+        const SECRET_LEN: usize = 16;
+
         let secret = self.keys().first_root().derive("private-ca");
-        Blob::from(hex(&secret.to_bytes()[..16]).into_bytes())
+        Blob::from(hex(&secret.to_bytes()[..SECRET_LEN]).into_bytes())
     }
 
     /// Returns the AWS APIs, or `None` if they haven't started or have been dropped.
@@ -116,32 +130,39 @@ impl ClusterManager {
         self.apis.get()?.upgrade()
     }
 
-    /// Returns the clusters that the CloudHSM API knows, and whether each has HSMs. Returns `None` while the
-    /// API's records can't be read.
-    pub(crate) fn api_clusters(&self) -> Option<BTreeMap<String, bool>> {
+    /// Returns the clusters that the CloudHSM API has records of, by name. Returns `None` while the API's
+    /// records can't be read.
+    pub(crate) fn api_clusters(&self) -> Option<BTreeMap<String, ClusterRecord>> {
         if let Some(service) = self.apis()?.service(AwsApi::CloudHsm) {
-            return Some(service.managed_clusters().into_iter().collect());
+            let records = service.managed_clusters().into_iter().map(|(name, has_hsms)| {
+                (name, if has_hsms { ClusterRecord::WithHsms } else { ClusterRecord::WithoutHsms })
+            });
+            return Some(records.collect());
         }
 
+        // The service isn't running. Its records are unknown if they exist, or if a restore may be writing
+        // them.
         if self.has_store(AwsApi::CloudHsm) || self.is_in_maintenance() {
             return None;
         }
         Some(BTreeMap::new())
     }
 
-    /// Returns whether an API has a store, or has had one.
+    /// Returns whether an API has a store, or should have one. The inventory and the store's commit marker
+    /// (the `.witness` file) both reveal a store that was lost.
     pub(crate) fn has_store(&self, api: AwsApi) -> bool {
         let path = self.home.records_of(api);
         self.inventory().get().apis.contains(&api)
-            || self.stores().is_some()
+            || self.uses_etcd()
             || path.exists()
             || path.with_extension("witness").exists()
     }
 
-    /// Returns the APIs (KMS and Private CA) that have keys although the daemon was started without the AWS
-    /// APIs.
+    /// If the daemon was started without the AWS APIs, returns those of KMS and Private CA that have keys.
+    /// Otherwise returns an empty list.
     pub(crate) fn inactive_apis(&self) -> Vec<AwsApi> {
-        if self.apis().is_none_or(|apis| apis.address().is_some()) {
+        let runs_without_apis = self.apis().is_some_and(|apis| apis.address().is_none());
+        if !runs_without_apis {
             return Vec::new();
         }
         AwsApi::ALL.into_iter().filter(|api| self.api_has_keys(*api)).collect()
@@ -153,7 +174,8 @@ impl ClusterManager {
             return true;
         }
 
-        // Reading all records is slow, and only needed for keys whose material isn't in the API's cluster.
+        // Some keys have their material outside the API's cluster, so only the records show them. This check
+        // comes last, because reading all records is slow.
         self.home.records_of(api).exists() && !self.is_in_maintenance() && self.has_api_data(api)
     }
 

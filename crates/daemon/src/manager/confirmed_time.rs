@@ -14,11 +14,11 @@ use strongroom_daemon_home::{Home, files};
 use strongroom_model::SECONDS_PER_DAY;
 use strongroom_node::Clock;
 
-/// The largest step of the clock that doesn't count as a jump, in seconds. A step of this size is harmless,
-/// because no waiting period for a deletion is shorter than a week.
-const MAX_STEP: u64 = SECONDS_PER_DAY;
-/// How long the daemon must run after a jump before it trusts the new time, in seconds.
-const PROBATION: u64 = SECONDS_PER_DAY;
+/// The largest step of the clock that doesn't count as a jump. A step of this size is harmless, because no
+/// waiting period for a deletion is shorter than a week.
+const MAX_STEP_SECONDS: u64 = SECONDS_PER_DAY;
+/// How long the daemon must run after a jump before it trusts the new time.
+const PROBATION_SECONDS: u64 = SECONDS_PER_DAY;
 const SAVE_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The system time, without its recent jumps.
@@ -27,14 +27,15 @@ pub(crate) struct ConfirmedTime {
     /// The state, and when it was last updated.
     state: Mutex<(State, Instant)>,
     /// When the file was last written, or `None` if it must be written at the next opportunity.
-    saved: Mutex<Option<Instant>>,
+    last_saved: Mutex<Option<Instant>>,
 }
 
-/// The content of `clock.json`, in seconds.
+/// The content of `clock.json`. All values are in seconds, and times count from 1970.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct State {
     /// The system time at the last update.
     seen: u64,
+    /// The confirmed time at the last update, which is never ahead of `seen`.
     confirmed: u64,
     /// How long the daemon has run since the last jump.
     since_jump: u64,
@@ -48,7 +49,7 @@ impl ConfirmedTime {
         let stored = fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
         let state = stored.unwrap_or_else(|| State::at(last_backup.unwrap_or_else(|| SystemClock.now())));
 
-        let time = Self { file, state: Mutex::new((state, Instant::now())), saved: Mutex::default() };
+        let time = Self { file, state: Mutex::new((state, Instant::now())), last_saved: Mutex::default() };
         if stored.is_none() {
             time.save_if_due();
         }
@@ -71,23 +72,25 @@ impl ConfirmedTime {
         self.set(SystemClock.now());
     }
 
-    /// Continues from `time`, such as the creation time of a restored backup.
+    /// Sets the confirmed time to `time`, such as the creation time of a restored backup. If the system time
+    /// is far ahead of it, the difference counts as a new jump.
     pub(crate) fn set(&self, time: u64) {
         *self.state.lock() = (State::at(time), Instant::now());
-        *self.saved.lock() = None;
+        *self.last_saved.lock() = None;
         self.save_if_due();
     }
 
     /// Saves the state, unless it was saved within the last [`SAVE_INTERVAL`].
     pub(crate) fn save_if_due(&self) {
-        let mut saved = self.saved.lock();
-        if saved.is_some_and(|saved| saved.elapsed() < SAVE_INTERVAL) {
+        let mut last_saved = self.last_saved.lock();
+        if last_saved.is_some_and(|last_saved| last_saved.elapsed() < SAVE_INTERVAL) {
             return;
         }
 
-        *saved = Some(Instant::now());
+        *last_saved = Some(Instant::now());
         let text = serde_json::to_vec(&self.update()).expect("it has only numbers");
-        // A failure is harmless, because an outdated file only makes the next start more cautious.
+        // Only log a failure. After a restart, an outdated file can postpone deletions, but can't make them
+        // early.
         if let Err(error) = files::replace(&self.file, &text, files::PRIVATE) {
             tracing::info!("{} can't be written: {error}", self.file.display());
         }
@@ -97,6 +100,7 @@ impl ConfirmedTime {
     fn update(&self) -> State {
         let (state, updated) = &mut *self.state.lock();
         let elapsed = updated.elapsed().as_secs();
+        // Advance by whole seconds only, so that the remaining fraction counts toward the next update.
         *updated += Duration::from_secs(elapsed);
         *state = state.after(elapsed, SystemClock.now());
         *state
@@ -105,7 +109,7 @@ impl ConfirmedTime {
 
 /// Returns whether the system time `now` is so far ahead of the confirmed time that deletions must wait.
 pub(crate) const fn is_jump(confirmed: u64, now: u64) -> bool {
-    now > confirmed.saturating_add(MAX_STEP)
+    now > confirmed.saturating_add(MAX_STEP_SECONDS)
 }
 
 impl State {
@@ -116,10 +120,10 @@ impl State {
     /// Returns the state after the daemon has run for `elapsed` more seconds, when the system clock shows
     /// `now`.
     fn after(self, elapsed: u64, now: u64) -> Self {
-        let has_jumped = now.abs_diff(self.seen.saturating_add(elapsed)) > MAX_STEP;
+        let has_jumped = now.abs_diff(self.seen.saturating_add(elapsed)) > MAX_STEP_SECONDS;
         let since_jump = if has_jumped { 0 } else { self.since_jump.saturating_add(elapsed) };
         let confirmed = self.confirmed.saturating_add(elapsed);
-        if !is_jump(confirmed, now) || since_jump >= PROBATION {
+        if !is_jump(confirmed, now) || since_jump >= PROBATION_SECONDS {
             return Self::at(now);
         }
 

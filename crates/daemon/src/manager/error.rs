@@ -1,4 +1,4 @@
-//! The errors of the cluster manager: those of requests, and those of the start.
+//! The errors of the cluster manager: [`ManagerError`] for requests, and [`StartError`] for its startup.
 
 use std::io;
 use std::path::PathBuf;
@@ -29,7 +29,8 @@ pub enum ManagerError {
     /// A restore is unfinished.
     #[error("no cluster can be created now, because {0}")]
     Restoring(RestoreMarker),
-    /// The name differs only in case from that of the given cluster, and the system's file names ignore case.
+    /// The name differs only in case from the name of this existing cluster, and the system's file names
+    /// ignore case.
     #[error("cluster {0} exists, and this system's file names ignore case: choose another name")]
     SimilarName(String),
     /// The system reserves the name for a device, so no directory can have it.
@@ -57,7 +58,7 @@ pub enum ManagerError {
         "a cluster that needs its customer's certificate can't have users yet: leave their passwords out"
     )]
     UsersBeforeCertificate,
-    /// The given cluster has no certificates.
+    /// The named cluster has no certificates.
     #[error("cluster {0} was created by an earlier version and has no key for TLS: create a new cluster")]
     NoCertificates(String),
     /// A removed cluster has left files at the path of a new cluster, and they can't be deleted.
@@ -73,13 +74,13 @@ pub enum ManagerError {
         /// The system's error.
         error: io::Error,
     },
-    /// The given cluster wasn't removed, because its last backup failed.
+    /// The named cluster wasn't removed, because its last backup failed.
     #[error("cluster {0} wasn't removed: can't make its last backup: {1}")]
     NoLastBackup(String, Box<ServiceError>),
-    /// The given cluster wasn't removed, because the file that marks it as removed can't be written.
+    /// The named cluster wasn't removed, because the file that marks it as removed can't be written.
     #[error("cluster {0} wasn't removed: can't mark its directory as removed: {1}")]
     NotMarked(String, io::Error),
-    /// The given cluster couldn't be moved, and stays in its current store.
+    /// The named cluster couldn't be moved, and remains in its current store.
     #[error("cluster {0} wasn't moved: {1}")]
     NotMoved(String, Box<MoveError>),
     /// The request needs etcd, which the daemon doesn't use.
@@ -87,7 +88,7 @@ pub enum ManagerError {
         "the clusters here aren't in etcd, so no other machine can serve them: start with `strongroom up --store etcd://HOST:PORT`"
     )]
     NoEtcd,
-    /// Other machines need the records of the AWS APIs, which are still in the given home directory.
+    /// Other machines need the records of the AWS APIs, which are still in the home directory at this path.
     #[error(
         "the records of the AWS APIs are still in {}: run `strongroom down` and `strongroom up`, which moves them to etcd, and \
          then this command again",
@@ -109,7 +110,7 @@ pub enum ManagerError {
     /// The state that the machines share in etcd can't be used.
     #[error(transparent)]
     Machines(#[from] MachinesError),
-    /// Root keys other than the daemon's own can't be used.
+    /// Root keys that a user has supplied in place of the daemon's own can't be used.
     #[error(transparent)]
     OtherKeys(#[from] OtherKeysError),
     /// A fault plan can't be loaded.
@@ -144,7 +145,7 @@ pub enum StartError {
     /// The home directory can't be used.
     #[error(transparent)]
     Home(#[from] HomeError),
-    /// A cluster that may be intact can't be opened now.
+    /// A cluster can't be opened although it may be intact, because another process has locked its store.
     #[error(transparent)]
     Cluster(#[from] NotServedError),
     /// The clusters are in etcd, which can't be used.
@@ -153,7 +154,7 @@ pub enum StartError {
     /// The clusters of the AWS APIs can't move to etcd.
     #[error(transparent)]
     NotShared(Box<ManagerError>),
-    /// The configuration of the bucket can't be used.
+    /// The configuration of the S3 bucket for backups can't be used.
     #[error(transparent)]
     Bucket(BucketError),
 }

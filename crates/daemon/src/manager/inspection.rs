@@ -17,27 +17,29 @@ use crate::manager::{ClusterManager, ManagerError};
 /// The maximum number of recorded calls in one response.
 const MAX_CALLS: usize = 10_000;
 /// The maximum length of a label in a list of objects, in characters.
-const MAX_LABEL: usize = 256;
-/// How many bytes of a label are read. They hold at least one character more than [`MAX_LABEL`], which shows
-/// whether the label is too long.
-const LABEL_BYTES: usize = 4 * (MAX_LABEL + 1);
+const MAX_LABEL_CHARS: usize = 256;
+/// How many bytes of a label are read. A character has at most 4 bytes in UTF-8, so this is enough for one
+/// character more than [`MAX_LABEL_CHARS`], which shows whether the label is too long.
+const LABEL_READ_LEN: usize = 4 * (MAX_LABEL_CHARS + 1);
 /// The maximum number of keys that shell completion offers.
-const MAX_KEYS: usize = 200;
+const MAX_COMPLETIONS: usize = 200;
 
 impl ClusterManager {
-    /// Sets whether fault plans may be loaded, and the capacity of nodes limited. Both are allowed by
-    /// default.
+    /// Sets whether the features for tests are allowed, such as fault plans and capacity limits. They are
+    /// allowed by default.
     pub fn allow_plans(&self, allowed: bool) {
         self.allows_plans.store(allowed, Ordering::Relaxed);
     }
 
-    /// Returns the recorded PKCS#11 calls starting at number `from`, or else starting at the next call.
-    /// Recording continues as long as this method is called every few seconds.
+    /// Returns the recorded PKCS#11 calls starting at number `from`, or else starting at the next call. The
+    /// first request starts the recording, which continues as long as this method is called every few
+    /// seconds.
     ///
     /// # Errors
     ///
     /// [`ManagerError`] if there is no such cluster.
     pub fn recorded_calls(&self, cluster: &str, from: Option<u64>) -> Result<RecordedCalls, ManagerError> {
+        // Fail if there is no such cluster.
         self.clusters.get(cluster)?;
 
         let was_on = self.shared_state.recorder.is_on();
@@ -59,7 +61,9 @@ impl ClusterManager {
     pub(crate) fn aws_resources(&self) -> Result<Vec<(String, String)>, ManagerError> {
         self.check_allows_plans()?;
         let resources = self.hosted_services().into_iter().flat_map(|service| service.resources());
-        Ok(resources.map(|(kind, name)| (kind.to_owned(), name.chars().take(MAX_LABEL).collect())).collect())
+        Ok(resources
+            .map(|(kind, name)| (kind.to_owned(), name.chars().take(MAX_LABEL_CHARS).collect()))
+            .collect())
     }
 
     /// Returns the token objects of all users.
@@ -79,8 +83,9 @@ impl ClusterManager {
         }))
     }
 
-    /// Returns the token keys whose labels (with `by_label`) or references start with `prefix`, for shell
-    /// completion. If too many keys match, returns the first ones and the very last one.
+    /// Returns the token keys that match `prefix`, for shell completion. With `by_label`, the prefix is
+    /// compared with each key's label, and otherwise with its key reference (the printed handle). If too many
+    /// keys match, returns the first ones and the very last one.
     ///
     /// # Errors
     ///
@@ -103,8 +108,10 @@ impl ClusterManager {
             keys.sort_unstable_by(|a, b| a.label.cmp(&b.label));
             keys.dedup_by(|a, b| a.label == b.label);
         }
-        if keys.len() > MAX_KEYS {
-            keys.drain(MAX_KEYS - 1..keys.len() - 1);
+        if keys.len() > MAX_COMPLETIONS {
+            // Keep the last key, so that the prefix that all results share is still the prefix of all
+            // matches. The shell completes the user's input up to that prefix.
+            keys.drain(MAX_COMPLETIONS - 1..keys.len() - 1);
         }
         Ok(keys)
     }
@@ -117,8 +124,13 @@ impl ClusterManager {
         }
     }
 
+    /// Returns whether the features for tests are allowed (see [`Self::allow_plans`]).
+    pub(crate) fn allows_plans(&self) -> bool {
+        self.allows_plans.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn check_allows_plans(&self) -> Result<(), PlanError> {
-        if self.allows_plans.load(Ordering::Relaxed) { Ok(()) } else { Err(PlanError::NotAllowed) }
+        if self.allows_plans() { Ok(()) } else { Err(PlanError::NotAllowed) }
     }
 
     /// Returns a served cluster. Waits while the cluster is being created or removed.
@@ -162,8 +174,9 @@ impl ClusterManager {
 
 /// Returns an object's handle, class and shortened label.
 pub(crate) fn object_summary(handle: Handle, object: &StoredObject) -> ObjectSummary {
-    let label = object.label(LABEL_BYTES).chars().take(MAX_LABEL).collect();
-    ObjectSummary { handle: handle.0, class: object.kind().0, label }
+    let label = object.label(LABEL_READ_LEN).chars().take(MAX_LABEL_CHARS).collect();
+    let (class, ..) = object.kind();
+    ObjectSummary { handle: handle.0, class, label }
 }
 
 fn is_key_with_prefix(handle: Handle, object: &StoredObject, by_label: bool, prefix: &str) -> bool {
@@ -175,7 +188,7 @@ fn is_key_with_prefix(handle: Handle, object: &StoredObject, by_label: bool, pre
         return handle.reference().starts_with(prefix);
     }
 
-    // A label that would be truncated is useless as a completion.
-    let label = object.label(LABEL_BYTES);
-    label.starts_with(prefix) && label.chars().nth(MAX_LABEL).is_none()
+    // Skip a key whose label would be truncated, because a truncated label is useless as a completion.
+    let label = object.label(LABEL_READ_LEN);
+    label.starts_with(prefix) && label.chars().nth(MAX_LABEL_CHARS).is_none()
 }

@@ -61,20 +61,21 @@ pub(crate) use machines::following::FollowerState;
 /// How long calls in progress may take to finish when the daemon stops.
 const STOP_GRACE: Duration = Duration::from_secs(2);
 
-/// The files and the login that the daemon's configuration depends on, which backups and checks need to know.
+/// The files and the login that the daemon's configuration refers to. Backups list the files, and the
+/// consistency check verifies the login.
 #[derive(Default)]
 pub(crate) struct ConfiguredResources {
     /// The files that the configuration names, such as certificates.
     pub(crate) files: Vec<PathBuf>,
-    /// The cluster, the crypto user and the password of the XKS proxy.
+    /// The cluster, the crypto user and the password of the external key store (XKS) proxy.
     pub(crate) xks_login: Option<(String, UserName, Blob)>,
 }
 
-/// The latest error of a periodic backup task, with the start of its failures and the time of its next
-/// attempt.
+/// The latest error of a periodic backup task.
 #[derive(Clone, Debug)]
 pub(crate) struct ScheduleError {
     pub(crate) message: String,
+    /// When the current series of failures started.
     pub(crate) since: Moment,
     pub(crate) next_attempt: Instant,
 }
@@ -82,7 +83,9 @@ pub(crate) struct ScheduleError {
 /// Serves the clusters of a home directory until it's stopped or dropped.
 pub struct ClusterManager {
     home: Home,
+    /// The root keys, which encrypt all clusters and backups.
     keys: RwLock<Arc<KeyRing>>,
+    /// Held while the files of the root keys are checked or replaced.
     pub(crate) key_files: Mutex<KeyFiles>,
     pub(crate) authorities: Authorities,
     service_certificates: ServiceCertificates,
@@ -96,7 +99,7 @@ pub struct ClusterManager {
     disk_space: Arc<DiskSpace>,
     pub(crate) local_stores: LocalStores,
     clocks: HsmClocks,
-    /// The faults of ended plans that never fired.
+    /// The faults that never fired, from all plans that have ended.
     unfired: Mutex<UnfiredFaults>,
     /// The file to which AWS calls are appended.
     pub(crate) aws_recording: RwLock<Option<PathBuf>>,
@@ -110,6 +113,7 @@ pub struct ClusterManager {
     pub(crate) backup_problem: Mutex<Option<ScheduleError>>,
     /// Why archives can't be uploaded, checked or deleted, if they can't.
     pub(crate) archive_problem: Mutex<Option<ScheduleError>>,
+    /// The stores of the AWS APIs that were opened in the background during startup.
     pub(crate) early_stores: EarlyStores,
     apis: OnceLock<Weak<dyn ApiHost>>,
     /// The path of the daemon's configuration file, which may not exist.
@@ -129,13 +133,15 @@ impl ClusterManager {
         let reservation = self.clusters.reserve(&options.name)?;
         let name = &options.name;
 
-        // The new cluster takes the slot of a deleted cluster with the same name. Applications may still have
-        // that cluster's handles, so the new cluster must not reuse them.
+        // A new cluster takes over the PKCS#11 slot of a deleted cluster with the same name. Applications may
+        // still have that cluster's handles, so the new cluster must skip them. Audit logs and backups reveal
+        // such a cluster.
         let is_name_reused = AwsApi::of_cluster(name).is_none()
             && (self.home.audit_of(name).exists() || !self.backups.list(Some(name)).is_empty());
 
         let last_node = options.first_node + options.nodes - 1;
-        self.create_and_serve(reservation, last_node, false, |store| {
+        let is_restored = false;
+        self.create_and_serve(reservation, last_node, is_restored, |store| {
             let cluster =
                 Cluster::create(store, &options, &self.keys().root, self.clocks.get(name), self.hash_cost)?;
             if is_name_reused {
@@ -146,7 +152,7 @@ impl ClusterManager {
     }
 
     /// Opens a new store, lets `create` build a cluster in it, and serves the cluster. If the cluster can't
-    /// be served, removes it again.
+    /// be served, removes it again. `last_node` is the cluster's highest node number.
     fn create_and_serve(
         &self,
         reservation: NameReservation<'_>,
@@ -157,11 +163,13 @@ impl ClusterManager {
         let name = reservation.name();
         self.check_sealing()?;
 
-        // A plan may have shifted the clock of an earlier cluster with this name.
-        self.clocks.set_offset(name, false, 0);
-        self.protect_new_cluster(name);
+        // Reset the clock, because a plan may have shifted it for an earlier cluster with this name.
+        let is_default = false;
+        self.clocks.set_offset(name, is_default, 0);
+        self.end_plans_that_affect(name);
 
         let stores = self.stores();
+        // The node with the highest number has the longest socket path.
         check_socket_path(&self.home.socket(name, NodeId(last_node)))?;
         deletion::finish_removal(&self.home, name).map_err(|error| ManagerError::LeftOver {
             name: name.to_owned(),
@@ -171,16 +179,18 @@ impl ClusterManager {
 
         let had_files = self.home.cluster(name).exists();
         let had_logs = self.home.audit_of(name).exists();
+        let is_new = true;
         let store = match &stores {
-            Some(stores) => stores.store(name, true),
+            Some(stores) => stores.store(name, is_new),
             None => self.new_store(name),
         };
         let cluster = match create(store?) {
             Ok(cluster) => cluster,
             Err(ClusterError::Exists) => return Err(ManagerError::Exists),
             Err(error) => {
-                // The error may have occurred after the cluster was written, so clean up. Not in etcd,
-                // though, where another machine may have written the cluster.
+                // The error may have occurred after the cluster was written, so remove the new store. Don't
+                // remove files that existed before, or a store in etcd, which another machine may have
+                // written.
                 if !had_files && stores.is_none() {
                     self.remove_failed_cluster(name, last_node, had_logs);
                 }
@@ -209,8 +219,8 @@ impl ClusterManager {
     fn new_store(&self, name: &str) -> Result<Arc<dyn Store>, StoreError> {
         let path = self.home.cluster(name);
         let store = SledStore::open(&path)?;
-        self.local_stores.replace(Part::Cluster(name.to_owned()), &store);
-        Ok(self.disk_space.limit(Arc::new(store), &path))
+        self.local_stores.watch_new(Part::Cluster(name.to_owned()), &store);
+        Ok(self.disk_space.wrap_store(Arc::new(store), &path))
     }
 
     /// Restores the cluster at `index` of an archive into a new store, and serves it.
@@ -226,7 +236,8 @@ impl ClusterManager {
         files::replace(&marker, b"", files::PRIVATE)
             .map_err(|error| HomeError::io("write", &marker, error))?;
 
-        let served = self.create_and_serve(reservation, options.last_node(), true, |store| {
+        let is_restored = true;
+        let served = self.create_and_serve(reservation, options.last_node(), is_restored, |store| {
             wiping_stack(|| {
                 Cluster::restore(store, archive, index, options, &self.keys().root, clock, self.hash_cost)
             })
@@ -237,7 +248,8 @@ impl ClusterManager {
         served
     }
 
-    /// Returns the name of the cluster that commands use without `--cluster`.
+    /// Returns the name of the cluster that commands use without `--cluster`: the first cluster in
+    /// `client.toml`, or else in the inventory's copy of that list.
     pub(crate) fn default_cluster(&self) -> String {
         let configured = self.configured_clusters().next().map(|cluster| cluster.name);
         configured
@@ -260,7 +272,8 @@ impl ClusterManager {
         self.cause_fault(cluster, node, fault, &format!("The daemon's owner ran {}", fault_command(fault)))
     }
 
-    /// Like [`Self::fault`], with a `cause` that tells the console's user who requested the fault.
+    /// Like [`Self::fault`], with a `cause`: the sentence with which the console reports who requested the
+    /// fault.
     pub(crate) fn cause_fault(
         &self,
         cluster: &str,
@@ -269,10 +282,11 @@ impl ClusterManager {
         cause: &str,
     ) -> Result<ClusterStatus, ManagerError> {
         self.with_cluster(cluster, |service| {
-            service.fault(node, fault, cause)?;
+            service.apply_fault(node, fault, cause)?;
             self.audit(cluster, &OwnerAction::InjectFault(format!("{cause}: {fault:?} for node {}", node.0)));
 
-            // The other kinds of faults are counted each time they hit a call.
+            // Count only these two faults here. Others, such as delays, are counted each time they hit a
+            // call.
             match fault {
                 Fault::Stop => service.interceptor().count_fault("stop"),
                 Fault::Cut => service.interceptor().count_fault("disconnect"),
@@ -322,8 +336,8 @@ impl ClusterManager {
         &self.logs
     }
 
-    /// Records an action of the daemon's owner in a cluster's audit logs. If writing fails, the logs write
-    /// the record later, because a full disk must not block a recovery.
+    /// Records an action of the daemon's owner in a cluster's audit logs. A failure isn't returned, because a
+    /// full disk must not block a recovery. The logs write the record later in that case.
     pub(crate) fn audit(&self, cluster: &str, action: &OwnerAction) {
         if let Err(error) = self.logs.record_owner(cluster, action) {
             tracing::warn!("the audit log of cluster {cluster} gets a record later: {error}");

@@ -10,8 +10,8 @@ use strongroom_daemon_home::{AwsApi, Home, HomeError, KeyRing, RootKeys, files};
 use strongroom_node::Clock;
 use strongroom_os::files::{PRIVATE_DIRECTORY, create_directories, create_directory, remove_tree, rename};
 
-/// A directory for files that were moved out of the way. It has the layout of a home directory, and contains
-/// the root keys that the files need, unless those keys are stored outside the home directory.
+/// A directory for files that were moved out of the way. It has the layout of a home directory. It also
+/// contains the root keys that decrypt the files, unless those keys are stored outside the home directory.
 pub(crate) struct Quarantine {
     home: Home,
     directory: Home,
@@ -26,6 +26,7 @@ impl Quarantine {
     pub(crate) fn create(home: &Home, keys: &KeyRing) -> io::Result<Self> {
         let directory = Home::new(create_numbered_directory(&home.replaced())?);
 
+        // `save` writes only the key ring, and `install` also writes the key files.
         if are_keys_linked(home, keys) {
             keys.save(&directory)?;
         } else {
@@ -48,7 +49,7 @@ impl Quarantine {
         match files::rename(&path, &target) {
             Ok(()) => self.moved.push(relative),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
-            // The move has failed in its last steps, so the target may be the only complete copy.
+            // The move has failed after it created the target, which may now be the only complete copy.
             Err(error) if target.exists() => {
                 self.must_keep = true;
                 return Err(error);
@@ -58,7 +59,7 @@ impl Quarantine {
         Ok(())
     }
 
-    /// Writes a new file into the quarantine. The file stays even after [`Self::undo`].
+    /// Writes a new file into the quarantine. [`Self::undo`] doesn't delete this file.
     pub(crate) fn write_file(&mut self, name: &str, content: &str) -> Result<(), FileError> {
         files::write_new(&self.directory.path().join(name), content.as_bytes())?;
         self.must_keep = true;
@@ -69,11 +70,11 @@ impl Quarantine {
     pub(crate) fn move_cluster(&mut self, name: &str) -> io::Result<()> {
         self.move_in(self.home.cluster(name))?;
         self.move_in(self.home.commit_marker(name))?;
-        // The logs move too, because the nodes of the replacing cluster start new logs.
+        // Move the audit logs too, because the nodes of the new cluster start new logs.
         self.move_in(self.home.audit_of(name))
     }
 
-    /// Moves the store of an AWS API, with its commit marker, into the quarantine.
+    /// Moves the store of an AWS API into the quarantine, along with its commit marker.
     pub(crate) fn move_records(&mut self, api: AwsApi) -> io::Result<()> {
         let store = self.home.records_of(api);
         let marker = store.with_extension("witness");
@@ -97,6 +98,7 @@ impl Quarantine {
             let to = self.home.path().join(relative);
             if let Err(error) = rename(&from, &to) {
                 tracing::error!("{} can't be moved back to {}: {error}", from.display(), to.display());
+                // Don't delete the quarantine, which still has this file.
                 return;
             }
         }
@@ -116,7 +118,8 @@ impl Quarantine {
     }
 }
 
-/// Creates a directory in `parent` that is named after the current time, or else after the next free number.
+/// Creates a directory in `parent`. Its name is the current time in seconds, or the next higher number that
+/// is free.
 fn create_numbered_directory(parent: &Path) -> io::Result<PathBuf> {
     if let Err(error) = create_directory(parent, PRIVATE_DIRECTORY)
         && error.kind() != ErrorKind::AlreadyExists

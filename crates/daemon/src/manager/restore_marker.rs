@@ -1,5 +1,5 @@
-//! The file `restoring.json`, which exists while a restore is unfinished. The parts that it names may be
-//! incomplete, so the daemon must not rely on them.
+//! The file `restoring.json`, which exists while a restore is unfinished. It names the [`Part`]s (clusters
+//! and API records) that are being restored. These may be incomplete, so the daemon must not rely on them.
 
 use std::path::PathBuf;
 use std::{fmt, fs};
@@ -35,11 +35,18 @@ impl RestoreMarker {
         }
     }
 
-    /// Fails while the restore of `part` is unfinished. Without a part, fails while any restore is
-    /// unfinished.
-    pub(crate) fn check(home: &Home, part: Option<&Part>) -> Result<(), Self> {
+    /// Fails while any restore is unfinished.
+    pub(crate) fn check_any(home: &Home) -> Result<(), Self> {
         match Self::read(home) {
-            Some(marker) if part.is_none_or(|part| marker.parts.contains(part)) => Err(marker),
+            Some(marker) => Err(marker),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails while the restore of `part` is unfinished.
+    pub(crate) fn check_part(home: &Home, part: &Part) -> Result<(), Self> {
+        match Self::read(home) {
+            Some(marker) if marker.parts.contains(part) => Err(marker),
             _ => Ok(()),
         }
     }

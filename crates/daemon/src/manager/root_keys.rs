@@ -1,6 +1,11 @@
-//! Loads the root keys, and watches their files while the daemon runs. A user who is restoring a backup may
-//! copy other keys over the files, and the daemon must then neither lose its own keys nor seal data with
-//! wrong ones.
+//! Loads the root keys, and watches their files while the daemon runs.
+//!
+//! The root keys (`root.key` and `maker.key`) encrypt all clusters and backups. The *key ring* consists of
+//! the current keys and the previous ones from before each rotation. A key is *changed* if it differs from
+//! the key that the home directory was last used with.
+//!
+//! A user who is restoring a backup may copy other keys over the files. The daemon must then neither lose its
+//! own keys nor seal data with wrong ones.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,11 +25,20 @@ use crate::manager::{ClusterManager, ManagerError};
 #[derive(Default)]
 pub(crate) struct KeyFiles {
     /// Whether the last check found other keys. The user may have copied only one of the two files so far.
-    have_changed: bool,
-    /// The keys that a user has copied into the home directory, although the directory still needs its own.
-    copied: Option<Arc<RootKeys>>,
-    /// Where the daemon has saved its own keys, because it can't tell whether they are still needed.
-    saved: Option<PathBuf>,
+    have_other_keys: bool,
+    /// The keys that a user has copied over the files, after the daemon has put its own keys back.
+    copied_keys: Option<Arc<RootKeys>>,
+    /// The directory in which the daemon has saved its own keys, because it can't tell whether they are still
+    /// needed.
+    saved_in: Option<PathBuf>,
+}
+
+/// When the daemon reacts to key files that were replaced.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reaction {
+    Immediate,
+    /// Only if the previous check has also found other keys, because the user may still be copying.
+    OnSecondCheck,
 }
 
 /// Reads the root keys at the daemon's start.
@@ -34,16 +48,18 @@ pub(super) fn open(home: &Home, source: &KeySource) -> Result<KeyRing, HomeError
         return Ok(keys);
     }
 
-    // The daemon can't use etcd with a changed root key, because finding anything there takes the first key.
-    // The change is valid only if another machine has rotated the keys, and has published the key ring.
+    // With etcd, a changed root key is accepted only if another machine has rotated the keys and published
+    // the key ring. Otherwise the daemon can't start, because the names of all records in etcd depend on the
+    // ring's first key.
     let rotated = published_keys(home).and_then(|published| keys.rotated_elsewhere(home, &published));
     let rotated = rotated.ok_or_else(|| changed_key_error(home, &keys, KeyFile::Root))?;
     tracing::info!("the root keys are those of another machine's rotation");
     Ok(rotated)
 }
 
-/// If both files of the key ring are lost, returns `keys` together with the previous keys from etcd or from a
-/// backup. Without the first key, the daemon would treat its audit logs as tampered with.
+/// If `keyring.json` and its copy are both lost, returns `keys` together with the previous keys from etcd or
+/// from a backup. The audit logs are authenticated with the ring's first key, so without it they would seem
+/// tampered with.
 pub(super) fn recover_lost_ring(home: &Home, keys: &KeyRing, backups: &Backups) -> Option<KeyRing> {
     if KeyRing::is_saved(home) {
         return None;
@@ -54,8 +70,10 @@ pub(super) fn recover_lost_ring(home: &Home, keys: &KeyRing, backups: &Backups) 
     published.or_else(|| backups.newest_key_ring()).map(|ring| keys.merged(&ring))
 }
 
-/// Saves the IDs of the root keys in the home directory, unless the keys are wrong. If the directory has no
-/// IDs yet, only its data can show that they are wrong, which `needs_other_keys` checks.
+/// Saves the key ring, which records the IDs of the root keys, unless the keys are wrong.
+///
+/// If no ring was saved before, only the data can show that the keys are wrong. `needs_other_keys` must
+/// return whether it does.
 pub(super) fn save_key_ids(home: &Home, keys: &KeyRing, needs_other_keys: impl FnOnce() -> bool) {
     if let Some(file) = keys.changed() {
         tracing::error!("{}", changed_key_error(home, keys, file));
@@ -89,7 +107,7 @@ impl ClusterManager {
         self.keys().source().clone()
     }
 
-    /// Returns the key that differs from the one that the home directory was used with, if any, and its
+    /// If a root key differs from the one that the home directory was used with, returns its file and the
     /// error.
     pub(crate) fn changed_key(&self) -> Option<(KeyFile, HomeError)> {
         let keys = self.keys();
@@ -125,10 +143,19 @@ impl ClusterManager {
     /// - If a cluster is working, it needs the daemon's keys, so the daemon writes them back. The user's keys
     ///   are returned, for reading backups.
     /// - If nothing needs the daemon's keys, the daemon switches to the new ones.
-    /// - If all clusters are unavailable, the new keys may be the right ones. The next start uses them.
-    ///
-    /// Unless `at_once` is set, the daemon reacts only on the next call, in case the user is still copying.
-    pub(crate) fn follow_key_files(&self, at_once: bool) -> Result<Option<Arc<RootKeys>>, ManagerError> {
+    /// - If all clusters are unavailable, the new keys may be the right ones. The call fails with the advice
+    ///   to restart the daemon, which then uses them.
+    pub(crate) fn reconcile_key_files(&self) -> Result<Option<Arc<RootKeys>>, ManagerError> {
+        self.reconcile_key_files_with(Reaction::Immediate)
+    }
+
+    /// Like [`Self::reconcile_key_files`], for periodic checks. Reacts only when a second call in a row finds
+    /// other keys, because the user may have copied only one of the two files so far.
+    pub(crate) fn poll_key_files(&self) -> Result<(), ManagerError> {
+        self.reconcile_key_files_with(Reaction::OnSecondCheck).map(drop)
+    }
+
+    fn reconcile_key_files_with(&self, reaction: Reaction) -> Result<Option<Arc<RootKeys>>, ManagerError> {
         let mut key_files = self.key_files.lock();
         let own = self.keys();
         if own.source().is_external() {
@@ -137,7 +164,8 @@ impl ClusterManager {
 
         let found = RootKeys::load(&self.home);
         if own.changed() == Some(KeyFile::Maker) {
-            // The daemon has loaded a wrong `maker.key`, and an operator may have put the right one back.
+            // The daemon has loaded a wrong `maker.key`. If an operator has put the right one back, switch to
+            // it.
             if found.is_ok()
                 && let Ok(keys) = KeyRing::read(&self.home, own.source())
                 && keys.changed().is_none()
@@ -149,18 +177,19 @@ impl ClusterManager {
         }
 
         if found.as_ref().is_ok_and(|found| found.is_same(&own)) {
-            key_files.have_changed = false;
-            return Ok(key_files.copied.clone());
+            key_files.have_other_keys = false;
+            return Ok(key_files.copied_keys.clone());
         }
 
-        let had_changed = std::mem::replace(&mut key_files.have_changed, true);
-        if !(at_once || had_changed) || !self.has_home() {
+        let had_other_keys = std::mem::replace(&mut key_files.have_other_keys, true);
+        let should_wait = reaction == Reaction::OnSecondCheck && !had_other_keys;
+        if should_wait || !self.has_home() {
             return Ok(None);
         }
         self.handle_replaced_keys(&mut key_files, &own, found)
     }
 
-    /// Reacts to key files that no longer have the daemon's `own` keys, as [`Self::follow_key_files`]
+    /// Reacts to key files that no longer contain the daemon's `own` keys, as [`Self::reconcile_key_files`]
     /// describes.
     fn handle_replaced_keys(
         &self,
@@ -168,9 +197,9 @@ impl ClusterManager {
         own: &KeyRing,
         found: Result<RootKeys, HomeError>,
     ) -> Result<Option<Arc<RootKeys>>, ManagerError> {
-        let is_used =
-            self.clusters.has_any_served() || self.stores().is_some() || self.home.has_aws_records();
-        if is_used && own.changed().is_none() {
+        let are_keys_in_use =
+            self.clusters.has_any_active() || self.uses_etcd() || self.home.has_aws_records();
+        if are_keys_in_use && own.changed().is_none() {
             let quarantine = self.put_keys_back(own).map_err(OtherKeysError::NotPutBack)?;
             tracing::warn!(
                 "somebody replaced root.key or maker.key, but the clusters need the former ones. The daemon has put them back. The \
@@ -178,12 +207,12 @@ impl ClusterManager {
                 quarantine.path().display(),
                 strongroom_os::terminal::quoted_path(quarantine.path())
             );
-            key_files.copied = found.ok().map(Arc::new);
-            return Ok(key_files.copied.clone());
+            key_files.copied_keys = found.ok().map(Arc::new);
+            return Ok(key_files.copied_keys.clone());
         }
 
         let found = found?;
-        if !is_used && own.changed().is_none() && self.needs_no_keys() {
+        if !are_keys_in_use && own.changed().is_none() && self.has_no_data() {
             let mut quarantine = Quarantine::create(&self.home, own).map_err(OtherKeysError::NotReplaced)?;
             if let Err(error) = self.switch_keys(&KeyRing::new(Arc::new(found), &[]), &mut quarantine) {
                 quarantine.undo();
@@ -192,14 +221,15 @@ impl ClusterManager {
             return Ok(None);
         }
 
-        // Only a restart can show which keys are right. Until then, keep one copy of the daemon's keys.
-        let saved = match &key_files.saved {
+        // Only a restart can show which keys are right. Save the daemon's keys in case they are, but only
+        // once.
+        let saved = match &key_files.saved_in {
             Some(saved) => saved.clone(),
             None => {
                 Quarantine::create(&self.home, own).map_err(OtherKeysError::NotPutBack)?.path().to_owned()
             }
         };
-        key_files.saved = Some(saved.clone());
+        key_files.saved_in = Some(saved.clone());
         Err(OtherKeysError::NeedsRestart { previous: saved }.into())
     }
 
@@ -212,18 +242,19 @@ impl ClusterManager {
         Ok(quarantine)
     }
 
-    /// Returns whether the keys of a backup are those of this installation.
+    /// Returns whether the key ring of a backup belongs to this installation.
     pub(crate) fn is_own_key_ring(&self, keys: &KeyRing) -> bool {
         let own = self.keys();
         match own.changed() {
             None => own.has(keys),
+            // The daemon's `maker.key` is wrong, so compare only the `root.key`s.
             Some(KeyFile::Maker) => own.is_related(keys),
             Some(KeyFile::Root) => false,
         }
     }
 
-    /// Returns whether nothing of value needs the root keys of this home directory.
-    fn needs_no_keys(&self) -> bool {
+    /// Returns whether the home directory has no clusters, backups or API records that need its root keys.
+    fn has_no_data(&self) -> bool {
         self.clusters.is_empty()
             && !self.backups.list(None).iter().any(|info| info.has_data())
             && !AwsApi::ALL.into_iter().any(|api| self.has_api_data(api))
@@ -231,19 +262,24 @@ impl ClusterManager {
 
     /// Replaces the root keys of a home directory that no longer needs its own. Everything that was created
     /// under the previous keys is quarantined with them. The AWS APIs must be stopped.
-    pub(crate) fn adopt(&self, keys: &KeyRing, quarantine: &mut Quarantine) -> Result<(), ManagerError> {
+    pub(crate) fn adopt_root_keys(
+        &self,
+        keys: &KeyRing,
+        quarantine: &mut Quarantine,
+    ) -> Result<(), ManagerError> {
         let _key_files = self.key_files.lock();
         Ok(self.switch_keys(keys, quarantine).map_err(OtherKeysError::NotReplaced)?)
     }
 
+    /// Implements [`Self::adopt_root_keys`]. The caller must hold the lock `key_files`.
     fn switch_keys(&self, keys: &KeyRing, quarantine: &mut Quarantine) -> io::Result<()> {
         self.inventory().change(|inventory| {
             inventory.apis.clear();
             inventory.files.clear();
         });
 
-        // Move the audit logs cluster by cluster, because the quarantine may already have a replaced
-        // cluster's logs.
+        // Move the audit logs cluster by cluster. Their whole directory can't be moved, because the
+        // quarantine may already have that directory, with the logs of a replaced cluster.
         let logs = fs::read_dir(self.home.audit()).into_iter().flatten().flatten().map(|log| log.path());
         for path in [self.home.backups(), self.home.authorities()].into_iter().chain(logs) {
             quarantine.move_in(path)?;
@@ -255,6 +291,7 @@ impl ClusterManager {
 
         let keys = keys.clone().with_source(self.keys().source());
         if let Err(error) = keys.install(&self.home) {
+            // Put the previous keys back, because one of the files may have been overwritten.
             self.keys().install(&self.home)?;
             return Err(error);
         }

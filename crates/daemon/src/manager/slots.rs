@@ -1,8 +1,9 @@
-//! Records the slots of clusters, so that no command has to guess them when it writes a new `client.toml`.
+//! Records the PKCS#11 slots of clusters. A cluster's slot is its position in `client.toml`. With this
+//! record, no command has to guess the slots when it writes a new `client.toml`.
 //!
-//! The inventory has this machine's order of slots, including the slots of deleted clusters. With etcd, the
-//! installation's layout has the slots of all machines. Whether a cluster is hidden, and so has no slot, is
-//! stored in the cluster itself.
+//! The inventory (`inventory.json`) stores this machine's order of slots, including the slots of deleted
+//! clusters. With etcd, a shared [`Layout`] stores the slots of all machines. Whether a cluster is hidden,
+//! and so has no slot, is stored in the cluster itself.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,6 +17,14 @@ use strongroom_os::process::host_name;
 
 use crate::manager::inventory::listed_files::read_intact;
 use crate::manager::{ClusterManager, ManagerError};
+
+/// Whether an update of the slots assigns slots in etcd to new clusters.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SlotUpdate {
+    RecordOnly,
+    /// For a command that is about to write `client.toml`.
+    Allocate,
+}
 
 impl ClusterManager {
     /// Copies the slots of `client.toml` into the inventory, unless the file is lost.
@@ -34,9 +43,8 @@ impl ClusterManager {
         });
     }
 
-    /// Updates the recorded slots from `client.toml`, and returns them. `allocates` is set when a command is
-    /// about to write that file, and gives new clusters their slots in etcd.
-    pub(crate) fn record_slots(&self, allocates: bool) -> Slots {
+    /// Updates the recorded slots from `client.toml`, and returns them.
+    pub(crate) fn record_slots(&self, update: SlotUpdate) -> Slots {
         self.copy_slots_to_inventory();
         let inventory = self.inventory().get();
         let mut slots = Slots { order: inventory.slots, ..Slots::default() };
@@ -44,7 +52,7 @@ impl ClusterManager {
         let mut visible = Vec::new();
         for service in self.clusters.all() {
             let name = service.cluster().name().to_owned();
-            if self.is_hidden(service.cluster()) {
+            if self.migrate_and_read_hidden(service.cluster()) {
                 slots.clusters.insert(name, Slot::Hidden);
             } else {
                 visible.push(name);
@@ -57,17 +65,17 @@ impl ClusterManager {
         }
 
         // The slots are unknown if a `client.toml` has existed, its order is lost, and several clusters need
-        // a slot. If the inventory was lost too, clusters that only commands create show that the file has
-        // existed.
+        // a slot. The inventory may have lost its entry for the file too. Several clusters that only a local
+        // command can have created therefore also count as proof that the file has existed.
         let unrecorded: Vec<_> =
             inventory.clusters.iter().filter(|(name, _)| needs_slot(name, &slots)).collect();
-        let from_commands =
+        let created_by_commands =
             unrecorded.iter().filter(|(name, listed)| !is_managed_cluster(name) && !listed.is_shared);
-        let had_file = inventory.files.contains(&ListedFile::ClientConfig) || from_commands.count() > 1;
+        let had_file = inventory.files.contains(&ListedFile::ClientConfig) || created_by_commands.count() > 1;
         slots.is_unknown = had_file && slots.order.is_empty() && unrecorded.len() > 1;
 
         if let Some(stores) = stores
-            && allocates
+            && update == SlotUpdate::Allocate
             && !slots.is_unknown
         {
             visible.retain(|name| needs_slot(name, &slots));
@@ -76,14 +84,14 @@ impl ClusterManager {
         slots
     }
 
-    /// Publishes this machine's slots and cluster names in etcd, and gives the clusters in `new` the next
-    /// free slots. Returns the resulting layout.
-    pub(super) fn share_layout(&self, stores: &SharedStores, new: &[String]) -> Layout {
+    /// Publishes this machine's slots and cluster names in etcd, and assigns the next free slots to
+    /// `new_clusters`. Returns the resulting layout, or the last known layout if etcd can't be updated.
+    pub(super) fn share_layout(&self, stores: &SharedStores, new_clusters: &[String]) -> Layout {
         let order = self.inventory().get().slots;
         let update = self.layout_update(stores, &order);
         let changed = stores.change_layout(|layout| {
             update(layout);
-            for name in new {
+            for name in new_clusters {
                 layout.allocate(name, order.len());
             }
         });
@@ -100,6 +108,7 @@ impl ClusterManager {
         stores: &SharedStores,
         order: &[String],
     ) -> impl Fn(&mut Layout) + use<> {
+        // Leave out the placeholders that only keep a slot occupied.
         let slots =
             order.iter().cloned().enumerate().filter(|(_, name)| !name.starts_with(ClientFile::UNUSED));
         let mut clusters = self.inventory().get().clusters;
@@ -115,9 +124,10 @@ impl ClusterManager {
         move |layout| layout.update(id, own.clone(), &others)
     }
 
-    /// If the slots are unknown, assigns them in alphabetical order and returns true.
+    /// Accepts that the previous slots are lost. If the slots are unknown, assigns them in alphabetical order
+    /// and returns true.
     pub(crate) fn give_up_unknown_slots(&self) -> bool {
-        let slots = self.record_slots(false);
+        let slots = self.record_slots(SlotUpdate::RecordOnly);
         if !slots.is_unknown {
             return false;
         }
@@ -130,20 +140,21 @@ impl ClusterManager {
         true
     }
 
-    /// Hides a cluster from applications, or lets it get a slot again.
+    /// Hides a cluster from applications, or makes it eligible for a slot again.
     pub(crate) fn set_hidden(&self, name: &str, is_hidden: bool) -> Result<(), ManagerError> {
         Ok(self.clusters.get(name)?.cluster().set_hidden(is_hidden)?)
     }
 
-    /// Returns whether a cluster is hidden. Version 0.5 stored that flag in a marker file, which this method
-    /// migrates into the cluster.
-    fn is_hidden(&self, cluster: &Cluster) -> bool {
+    /// Returns whether a cluster is hidden. Version 0.5 stored that flag in a marker file, so this method
+    /// first migrates any such file into the cluster.
+    fn migrate_and_read_hidden(&self, cluster: &Cluster) -> bool {
         let marker = self.home.legacy_slot_marker(cluster.name());
         if !marker.exists() {
             return cluster.is_hidden();
         }
 
         match cluster.set_hidden(true) {
+            // If the marker can't be removed, the next call migrates it again.
             Ok(()) => drop(fs::remove_file(marker)),
             Err(error) => {
                 tracing::warn!("cluster {} can't be recorded as hidden yet: {error}", cluster.name())
@@ -153,7 +164,7 @@ impl ClusterManager {
     }
 }
 
-/// Adds the slots that the installation's layout has for the clusters in `names`.
+/// Adds the slots that the shared layout assigns to the clusters in `names`, and the next free slot.
 fn add_shared_slots(slots: &mut Slots, layout: &Layout, names: &[String]) {
     for name in names {
         if let Some(slot) = layout.slot_of(name) {

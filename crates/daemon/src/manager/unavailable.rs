@@ -1,5 +1,8 @@
-//! The error for a cluster or an AWS API that the daemon can't serve. Its message recommends the way of
-//! recovering that loses the least data.
+//! The error for a [`Part`] (a cluster, or the records of an AWS API) that the daemon can't serve. Its
+//! message recommends the recovery that loses the least data.
+//!
+//! There are three ways to recover: *restore* a backup, *accept* the store as it is although it fails a
+//! check, or *give up* a part that is gone, so that it's no longer expected.
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,8 +27,8 @@ pub struct UnavailableError {
     part: Part,
     cause: String,
     hint: RecoveryHint,
-    /// The backup to recommend is chosen only when the error is displayed, because backups are created,
-    /// deleted and corrupted in the meantime.
+    /// The backups, from which one is recommended. That backup is chosen only when the error is displayed,
+    /// because backups may be created, deleted or corrupted until then.
     backups: Arc<Backups>,
 }
 
@@ -36,7 +39,8 @@ pub(crate) enum RecoveryHint {
     Retry,
     /// The message of the cause already says what to do.
     InCause,
-    /// Accept the store, because only its commit marker is wrong.
+    /// Accept the store. Its data is intact, and only its commit marker (the file with its last acknowledged
+    /// revision) is wrong.
     Accept,
     /// Accept the store although it has lost changes, because it's still newer than any backup.
     AcceptOlder,
@@ -59,10 +63,11 @@ impl UnavailableError {
     /// Creates the error for a store that can't be opened.
     pub(crate) fn store(part: Part, error: &StoreError, backups: &Arc<Backups>) -> Self {
         let hint = match (error.kind(), error) {
-            // A device error, such as a bad sector, is permanent.
+            // A device error, such as a bad sector, is permanent, so a retry wouldn't help.
             (_, StoreError::Io { error, .. }) if is_device_error(error) => RecoveryHint::Restore,
             (StoreErrorKind::Temporary, _) => RecoveryHint::Retry,
             (StoreErrorKind::Marker, _) => RecoveryHint::Accept,
+            // `have` is the revision that the store still has after losing changes.
             (_, StoreError::Behind { have, .. }) if *have > backed_up_revision(&part, backups) => {
                 RecoveryHint::AcceptOlder
             }
@@ -97,7 +102,8 @@ impl UnavailableError {
             OpenError::OtherClusterInEtcd => RecoveryHint::AcceptOtherCluster,
             OpenError::OtherCluster(_) => RecoveryHint::RestoreOrAccept,
             OpenError::InEtcd(_) => RecoveryHint::Restore,
-            // Each attempt counts as a start of the cluster, so only a full disk is worth retrying.
+            // Of the errors from starting the nodes, retry only a full disk, because each attempt uses up one
+            // of the cluster's limited number of starts.
             OpenError::Service(ServiceError::Start(HomeError::Io { error, .. }))
                 if error.kind() == std::io::ErrorKind::StorageFull =>
             {
@@ -208,9 +214,10 @@ pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {
     let selection = match part {
         Part::Cluster(name) => {
             let nodes = backups.inventory().get().clusters.get(name).map_or(0, |listed| listed.nodes.len());
-            // `--nodes` defaults to two, and the clusters of the APIs get their nodes back without the
-            // option.
-            let is_default = matches!(nodes, 0 | 2) || AwsApi::of_cluster(name).is_some();
+            // Omit `--nodes` if the count is unknown (0) or is the option's default. The clusters of the AWS
+            // APIs don't need the option either, because they keep their previous nodes.
+            const DEFAULT_NODES: usize = 2;
+            let is_default = matches!(nodes, 0 | DEFAULT_NODES) || AwsApi::of_cluster(name).is_some();
             if is_default { format!("--name {name}") } else { format!("--name {name} --nodes {nodes}") }
         }
         Part::Api(api) => format!("--only {}", api.name()),
@@ -221,7 +228,8 @@ pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {
 
 /// Returns the command that restores the files from the newest backup that contains the file `name`.
 pub(crate) fn restore_file_command(name: &str, backups: &Backups) -> String {
-    // Without `--all-settings`, a restore leaves out the settings that an untrusted archive could abuse.
+    // Configuration files need `--all-settings`. Without it, a restore leaves out the settings that an
+    // untrusted archive could abuse.
     let has_settings =
         [ListedFile::ClientConfig, ListedFile::DaemonConfig].iter().any(|file| file.name() == name);
     let selection = if has_settings { "--only files --all-settings" } else { "--only files" };
@@ -229,14 +237,14 @@ pub(crate) fn restore_file_command(name: &str, backups: &Backups) -> String {
     restore_from(backups.newest_with_file(name), selection)
 }
 
+/// Formats a restore command. Without a known `backup`, the command has placeholders for an archive file.
 fn restore_from(backup: Option<Arc<BackupInfo>>, selection: &str) -> String {
     let source =
         backup.map_or_else(|| "--file FILE --keys FOLDER".to_owned(), |backup| format!("--id {}", backup.id));
     format!("`strongroom backup restore {source} {selection}`")
 }
 
-/// Returns the hint for a part that is gone although the inventory lists it. `restore` is the restore
-/// command.
+/// Returns the hint for a part that should exist but is gone. `restore` is the restore command.
 pub(crate) fn restore_or_give_up(part: &Part, restore: &str) -> String {
     let give_up = match part {
         Part::Cluster(name) => format!("`strongroom cluster delete --cluster {name}`"),
@@ -253,8 +261,8 @@ fn accept_command(part: &Part) -> String {
     }
 }
 
-/// Returns the revision of a part in its newest backup. Returns 0 if there is no backup, and `u64::MAX` if
-/// the backup can't be read.
+/// Returns the revision of a part in its newest backup, or 0 if there is no backup. If the backup can't be
+/// read, returns `u64::MAX`, so that no store is claimed to be newer than the backup.
 fn backed_up_revision(part: &Part, backups: &Backups) -> u64 {
     let Some(newest) = backups.newest_with(part) else { return 0 };
     let revision = backups.read(&newest.id).ok().and_then(|archive| match part {

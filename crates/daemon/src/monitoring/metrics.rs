@@ -19,15 +19,16 @@ use crate::cluster::{ClusterService, Condition};
 use crate::manager::ClusterManager;
 use crate::manager::certificates::expiry::{self, Expiry};
 
-/// Returns the current metrics of the daemon and all its clusters.
+/// Returns the current metrics of the daemon and all its clusters. `problems` are the health problems that
+/// `strongroom status` would report, which the metrics count.
 pub(super) fn collect(manager: &ClusterManager, problems: &[ClusterProblems]) -> DaemonMetrics {
     let unavailable: Vec<_> =
         manager.unavailable_clusters().into_iter().map(|cluster| cluster.name).collect();
     let mut clusters: Vec<_> =
         manager.services().iter().map(|service| cluster_metrics(manager, service)).collect();
 
-    // A restore that finishes between the two reads puts a cluster in both lists, but no series may appear
-    // twice.
+    // Drop a served cluster that is also listed as unavailable, because no time series may appear twice. A
+    // cluster is in both lists if its restore has finished between the two reads above.
     clusters.retain(|cluster| !unavailable.contains(&cluster.name));
     clusters.extend(token_metrics::collect(manager.home()));
     let aws_calls = aws_call_metrics(manager);
@@ -37,7 +38,7 @@ pub(super) fn collect(manager: &ClusterManager, problems: &[ClusterProblems]) ->
         unavailable,
         certificates: certificate_metrics(certificates::daemon_expiries(manager)),
         problems: problems.iter().map(problem_metrics).collect(),
-        free_bytes: Space::query(manager.home().path()).map(|space| space.free),
+        free_bytes: Space::query(manager.home().path()).map(|space| space.free_bytes),
         aws_calls,
         lost_trail_records: Trail::at(&manager.home().trail()).lost(),
     }
@@ -65,7 +66,7 @@ fn problem_metrics(problems: &ClusterProblems) -> (Option<String>, ProblemCounts
 /// Returns the current metrics of a cluster and its nodes.
 pub(super) fn cluster_metrics(manager: &ClusterManager, service: &ClusterService) -> ClusterMetrics {
     let status = service.status();
-    let conditions = service.conditions();
+    let conditions = service.refresh_conditions();
     let backups = manager.backups_of(&status.name);
     let users = service.cluster().read(Replica::user_overview);
     let clients = &service.interceptor().clients;
@@ -81,11 +82,11 @@ pub(super) fn cluster_metrics(manager: &ClusterManager, service: &ClusterService
         objects: status.objects,
         locked_users: users.iter().filter(|user| user.is_locked()).count() as u64,
         backups: backups.len() as u64,
-        last_backup: last_backup(&backups),
+        last_backup: last_backup_time(&backups),
         backup_interval: has_scheduled_backups.then_some(interval),
         audit_bytes: audit::size(manager.home(), &status.name),
-        active_faults: service.active_faults(),
-        faults_happened: service.faults_happened(),
+        active_faults: service.active_fault_count(),
+        faults_happened: service.fired_fault_counts(),
         certificates: certificate_metrics(expiry::cluster_expiries(service.cluster())),
         nodes: status
             .nodes
@@ -97,7 +98,7 @@ pub(super) fn cluster_metrics(manager: &ClusterManager, service: &ClusterService
 }
 
 /// Returns when the newest intact backup was created, in seconds since 1970.
-pub(super) fn last_backup(backups: &[Arc<BackupInfo>]) -> Option<u64> {
+pub(super) fn last_backup_time(backups: &[Arc<BackupInfo>]) -> Option<u64> {
     backups.iter().rfind(|backup| backup.state != BackupState::Damaged).map(|backup| backup.created)
 }
 
@@ -106,7 +107,7 @@ fn node_metrics(service: &ClusterService, status: &NodeStatus, condition: Option
     let Occupancy { clients, logins, sessions_with_state, session_objects, operations } =
         running.as_deref().map(Node::occupancy).unwrap_or_default();
 
-    // The clients of a node on another machine are unknown here.
+    // Report clients only for a node on this machine. The clients of other nodes are unknown here.
     let is_local = status.machine.is_none();
     NodeMetrics {
         node: status.node.0,

@@ -1,5 +1,5 @@
-//! Runs the web console and the server for Prometheus metrics. The submodules supply their content, and
-//! `problems/` also decides what `strongroom status` reports.
+//! Runs the web console and the server for Prometheus metrics. The submodules supply their content.
+//! `problems/` finds the health problems that both show, and that `strongroom status` reports.
 
 mod certificates;
 mod disk;
@@ -29,7 +29,8 @@ use crate::manager::{ClusterManager, ManagerError};
 /// The default port of the metrics server.
 const METRICS_PORT: u16 = 9464;
 /// The number of random bytes in the console's access token, which is written in hex.
-const TOKEN_BYTES: usize = 16;
+const TOKEN_LEN: usize = 16;
+const CHALLENGE_LEN: usize = 16;
 
 /// `[metrics]` in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -87,8 +88,8 @@ pub(crate) struct Monitors {
 struct RunningConsole {
     server: Console,
     token: String,
-    /// Whether the console runs only because it ran before the daemon's restart. If so, a command may still
-    /// move it to another address.
+    /// Whether the console was resumed after the daemon's restart, and no command has requested it since.
+    /// Such a console may still be moved to another address.
     is_resumed: bool,
 }
 
@@ -140,8 +141,8 @@ impl Monitors {
         Ok(described.collect())
     }
 
-    /// Starts each server that has an address and isn't running yet. Returns the addresses of the running
-    /// servers.
+    /// Starts the console and the metrics server, each if its address is given and it isn't running yet.
+    /// Calls are measured as long as either server runs. Returns the addresses of the running servers.
     pub(crate) fn start(
         &self,
         console: Option<SocketAddr>,
@@ -174,8 +175,8 @@ impl Monitors {
         })
     }
 
-    /// Starts the console with a new token, unless it's running. A console that was only resumed is replaced
-    /// if it listens on another address than the requested one.
+    /// Starts the console with a new token, unless it's running. A resumed console is replaced if it doesn't
+    /// listen on the requested address. Port 0 means that any address is fine.
     fn start_console(&self, console: &mut Option<RunningConsole>, address: SocketAddr) -> io::Result<()> {
         console.take_if(|running| {
             running.is_resumed && address.port() != 0 && address != running.server.local_addr()
@@ -185,8 +186,9 @@ impl Monitors {
             return Ok(());
         }
 
-        let token = hex(&random::bytes::<TOKEN_BYTES>());
-        let running = RunningConsole::start(&self.source, address, token, false)?;
+        let token = hex(&random::bytes::<TOKEN_LEN>());
+        let is_resumed = false;
+        let running = RunningConsole::start(&self.source, address, token, is_resumed)?;
         running.save(&self.manager);
         *console = Some(running);
         Ok(())
@@ -199,8 +201,9 @@ impl Monitors {
         let Ok(content) = fs::read(&path) else { return };
 
         let resumed = match serde_json::from_slice::<SavedConsole>(&content) {
-            Ok(saved) if saved.token.len() >= 2 * TOKEN_BYTES => {
-                RunningConsole::start(&self.source, saved.address, saved.token, true)
+            Ok(saved) if saved.token.len() >= 2 * TOKEN_LEN => {
+                let is_resumed = true;
+                RunningConsole::start(&self.source, saved.address, saved.token, is_resumed)
             }
             _ => Err(io::Error::other("the file is damaged")),
         };
@@ -212,8 +215,8 @@ impl Monitors {
                     "the console of {} can't start: {error}; run `strongroom console`",
                     path.display()
                 );
-                // Discard the token. Another program on that address would receive it when a user reloads the
-                // page.
+                // Delete the saved token, so that it never becomes valid again. If another program listens on
+                // that address, an open page may have sent the token to that program.
                 let _ = files::remove(&path);
             }
         }
@@ -222,7 +225,8 @@ impl Monitors {
     /// Stops the console, and deletes its saved address and token.
     pub(crate) fn stop_console(&self) -> Result<MonitorStatus, MonitorError> {
         self.console.lock().take();
-        // Without addresses, this call only updates the measuring and returns the status.
+        // Without addresses, `start` starts nothing. It returns the status, and stops measuring calls unless
+        // the metrics server is running.
         let status = self.start(None, None)?;
 
         let path = self.manager.home().console();
@@ -230,7 +234,7 @@ impl Monitors {
         Ok(status)
     }
 
-    /// Stops both servers at shutdown. The console's file stays, so that the next daemon resumes the console.
+    /// Stops both servers at shutdown. `console.json` is kept, so that the next daemon resumes the console.
     pub(crate) fn stop(&self) {
         self.console.lock().take();
         self.metrics.lock().take();
@@ -244,7 +248,8 @@ impl RunningConsole {
         token: String,
         is_resumed: bool,
     ) -> io::Result<Self> {
-        let server = Console::start(listen, token.clone(), hex(&random::bytes::<16>()), source.clone())?;
+        let challenge = hex(&random::bytes::<CHALLENGE_LEN>());
+        let server = Console::start(listen, token.clone(), challenge, source.clone())?;
         Ok(Self { server, token, is_resumed })
     }
 
@@ -265,8 +270,8 @@ impl RunningConsole {
     }
 }
 
-/// Adds marks to the timelines for what has happened without a request: clock jumps, changes of nodes and
-/// slow commits. The daemon calls this function every second.
+/// Adds marks (annotated events) to the console's timelines for what has happened without a request: clock
+/// jumps, changes in the nodes' conditions, and slow commits. The daemon calls this function every second.
 pub(crate) fn update_timelines(manager: &ClusterManager) {
     let jump = manager.shared_state().clock.follow();
 

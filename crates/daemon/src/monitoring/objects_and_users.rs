@@ -14,10 +14,11 @@ use strongroom_node::{StoredObject, UserOverview};
 use strongroom_text::abbreviate;
 
 /// The maximum number of bytes of a label that a search reads, and that a key's page shows.
-const MAX_LABEL: usize = 40_000;
+const MAX_LABEL_LEN: usize = 40_000;
 /// The maximum number of mechanisms that are shown for one attribute.
 const MAX_MECHANISMS: usize = 100;
-/// How many objects a search reads at a time. Commits wait while the state is being read.
+/// How many objects a search reads at a time. The batches are small, because commits wait while the state is
+/// being read.
 const BATCH_SIZE: usize = 1000;
 
 /// How many objects a user owns, and how many are shared with the user.
@@ -27,8 +28,8 @@ struct ObjectCounts {
     shared: u64,
 }
 
-/// Lists up to `limit` token objects after the handle `after` that match a search. With `user`, lists only
-/// the objects that this user owns or that are shared with this user.
+/// Lists up to `limit` token objects that match a search, starting after the handle `after`. With `user`,
+/// lists only the objects that this user owns or that are shared with this user.
 pub(super) fn objects(
     cluster: &Cluster,
     search: &Search,
@@ -45,16 +46,16 @@ pub(super) fn objects(
 
         found.extend(batch.into_iter().filter(|(handle, object)| {
             user.is_none_or(|user| is_accessible_to(object, user))
-                && search.finds(Some(*handle), &object.label(MAX_LABEL))
+                && search.finds(Some(*handle), &object.label(MAX_LABEL_LEN))
         }));
     }
 
     let listed = found.iter().take(limit).map(|(handle, object)| {
         json!({
             "handle": handle.reference(),
-            "label": abbreviate(&object.label(MAX_LABEL)),
-            "id": id(object),
-            "kind": kind(object),
+            "label": abbreviate(&object.label(MAX_LABEL_LEN)),
+            "id": id_attribute(object),
+            "kind": describe_kind(object),
             "owner": object.owner.as_ref().map(UserName::as_str),
             "is_shared": !object.acl.share_with.is_empty(),
         })
@@ -73,7 +74,7 @@ fn is_accessible_to(object: &StoredObject, user: &str) -> bool {
     object.owner.iter().chain(&object.acl.share_with).any(|name| name.as_str() == user)
 }
 
-fn id(object: &StoredObject) -> Option<Json> {
+fn id_attribute(object: &StoredObject) -> Option<Json> {
     let (attribute, value) =
         object.shown_attributes().find(|(attribute, _)| *attribute == AttributeType::ID)?;
     attribute_value(attribute, value)
@@ -94,8 +95,8 @@ pub(super) fn object(cluster: &Cluster, handle: Handle) -> Result<Json, SourceEr
     });
     Ok(json!({
         "handle": handle.reference(),
-        "label": object.label(MAX_LABEL),
-        "kind": kind(&object),
+        "label": object.label(MAX_LABEL_LEN),
+        "kind": describe_kind(&object),
         "owner": object.owner.as_ref().map(UserName::as_str),
         "shared_with": object.acl.share_with.iter().map(UserName::as_str).collect::<Vec<_>>(),
         "quorum": { "use": object.acl.use_quorum, "manage": object.acl.manage_quorum },
@@ -103,7 +104,7 @@ pub(super) fn object(cluster: &Cluster, handle: Handle) -> Result<Json, SourceEr
     }))
 }
 
-/// Lists the users of a cluster, with their login state and the numbers of their objects.
+/// Lists the users of a cluster, with each user's login state and object counts.
 pub(super) fn users(cluster: &Cluster) -> Json {
     let (users, counts) = cluster.read(|state| {
         let mut counts: HashMap<UserName, ObjectCounts> = HashMap::new();
@@ -124,7 +125,8 @@ pub(super) fn users(cluster: &Cluster) -> Json {
     });
 
     let users = users.iter().map(|user| {
-        // Only crypto users have objects, but an officer may have the same name as a crypto user.
+        // The counts are keyed by name alone, and an officer may have the same name as a crypto user. Only
+        // crypto users have objects, so report zero for all other roles.
         let counts = if user.role == Role::CryptoUser { counts[&user.name] } else { ObjectCounts::default() };
         describe_user(cluster, user, counts)
     });
@@ -155,7 +157,7 @@ fn describe_user(cluster: &Cluster, user: &UserOverview, counts: ObjectCounts) -
 }
 
 /// Describes an object's type, size and class in a few words, such as "RSA 2048 private key".
-fn kind(object: &StoredObject) -> String {
+fn describe_kind(object: &StoredObject) -> String {
     let (class, key_type, bits) = object.kind();
     let key_type = key_type.map(|key_type| match key_type {
         KeyType::GenericSecret => "generic".to_owned(),
@@ -183,7 +185,7 @@ fn kind(object: &StoredObject) -> String {
 /// Converts an attribute's value for display. Returns `None` if the attribute isn't worth showing.
 fn attribute_value(attribute: AttributeType, value: &Value) -> Option<Json> {
     Some(match (attribute, value) {
-        // The object's kind already shows its class and key type.
+        // `describe_kind` already shows the class and the key type. Nested templates aren't shown.
         (AttributeType::CLASS | AttributeType::KEY_TYPE, _) | (_, Value::Template(_)) => return None,
         // `u64::MAX` is `CK_UNAVAILABLE_INFORMATION`.
         (_, Value::Ulong(u64::MAX)) => return None,

@@ -1,15 +1,15 @@
-//! Builds the JSON for the console's overview: the daemon, its clusters and their problems.
+//! Builds the JSON for the console's overview: the daemon, its clusters and their health problems.
 
 use serde_json::{Value, json};
 use strongroom_daemon_control::{About, ClusterProblems, NodeState, NodeStatus, Problem};
 use strongroom_monitor::{Moment, RecentTotals, Totals};
 
-use super::metrics::last_backup;
+use super::metrics::last_backup_time;
 use crate::cluster::{ClusterService, Condition};
 use crate::manager::ClusterManager;
 
-/// Describes the daemon and each cluster. `problems` has an entry for each of them, and determines their
-/// order.
+/// Describes the daemon and each cluster. `problems` has an entry for the daemon and for each cluster, and
+/// determines the order of the clusters.
 pub(super) fn describe(manager: &ClusterManager, problems: &[ClusterProblems]) -> Value {
     let shared_state = manager.shared_state();
     let now = Moment::now();
@@ -20,6 +20,7 @@ pub(super) fn describe(manager: &ClusterManager, problems: &[ClusterProblems]) -
     let mut clusters: Vec<_> =
         cluster_problems.iter().map(|problems| describe_cluster(manager, problems, now)).collect();
 
+    // A twin is a cluster that imitates another device. Show the name of the file that describes the device.
     for configured in manager.configured_clusters() {
         if let Some(file) = configured.twin.as_ref().and_then(|path| path.file_name())
             && let Some(entry) = clusters.iter_mut().find(|entry| entry["name"] == configured.name)
@@ -36,7 +37,7 @@ pub(super) fn describe(manager: &ClusterManager, problems: &[ClusterProblems]) -
         "measured_since": shared_state.measured_since().map(|since| epoch.time(since)),
         "version": env!("CARGO_PKG_VERSION"),
         "home": manager.home().path().to_string_lossy(),
-        "allows_plans": manager.check_allows_plans().is_ok(),
+        "allows_plans": manager.allows_plans(),
         "insecure_fast_password_hashes": manager.has_fast_password_hashes(),
         "troubles": daemon_problems,
         "clusters": clusters,
@@ -49,8 +50,8 @@ fn describe_cluster(manager: &ClusterManager, problems: &ClusterProblems, now: M
         Err(_) => json!({ "is_served": false, "objects": 0, "revision": 0, "faults": 0, "nodes": [] }),
     };
 
-    entry["last_backup"] =
-        last_backup(&manager.backups_of(&problems.name)).map(|time| time.saturating_mul(1000)).into();
+    let last_backup_seconds = last_backup_time(&manager.backups_of(&problems.name));
+    entry["last_backup"] = last_backup_seconds.map(|seconds| seconds.saturating_mul(1000)).into();
     entry["name"] = problems.name.as_str().into();
     entry["health"] = problems.severity().map_or("good".into(), |severity| json!(severity));
     entry["troubles"] = problems.troubles.iter().map(describe_problem).collect();
@@ -59,7 +60,7 @@ fn describe_cluster(manager: &ClusterManager, problems: &ClusterProblems, now: M
 
 fn describe_served_cluster(manager: &ClusterManager, service: &ClusterService, now: Moment) -> Value {
     let status = service.status();
-    let conditions = service.conditions();
+    let conditions = service.refresh_conditions();
     let shared_state = manager.shared_state();
     let recent = service.interceptor().timeline.recent(shared_state.measured_since().unwrap_or(now), now);
 
@@ -74,7 +75,7 @@ fn describe_served_cluster(manager: &ClusterManager, service: &ClusterService, n
         "capacity": service.capacity().map(|hsm_type| hsm_type.to_string()),
         "objects": status.objects,
         "revision": status.revision,
-        "faults": service.active_faults(),
+        "faults": service.active_fault_count(),
         "nodes": nodes.collect::<Vec<_>>(),
     });
     if let Some(RecentTotals { all, seconds, .. }) = &recent {
@@ -113,8 +114,9 @@ fn describe_node(
     entry
 }
 
-/// Adds the call rate, the error rate and the 99th percentile of the latency to a cluster or a node. If these
-/// members are absent, the page shows the errors as unknown.
+/// Adds the call rate, the error rate and the 99th percentile of the latency to the entry of a cluster or a
+/// node. `totals` covers the last `seconds`. If an entry doesn't have these members, the page shows its
+/// errors as unknown.
 fn add_rates(entry: &mut Value, totals: &Totals, seconds: u64) {
     entry["calls"] = (totals.calls as f64 / seconds as f64).into();
     entry["errors"] = (totals.errors() as f64 / seconds as f64).into();

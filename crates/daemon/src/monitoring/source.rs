@@ -18,7 +18,8 @@ use crate::manager::faults::plans::{FaultScope, PlanError};
 use crate::manager::{ClusterManager, ManagerError};
 use crate::recovery::Consistency;
 
-/// The console's view of the daemon. The reference is weak, so that the servers don't keep the manager alive.
+/// The view of the daemon that the console and the metrics server have. The reference to the manager is weak,
+/// so that these servers don't keep the manager alive.
 pub(super) struct ManagerSource {
     manager: Weak<ClusterManager>,
     pub(super) consistency: Consistency,
@@ -38,6 +39,8 @@ impl Source for ManagerSource {
     fn overview(&self) -> Result<Value, SourceError> {
         let manager = self.manager()?;
 
+        // Add the home directory to the commands that the problems suggest, so that they work in any
+        // terminal.
         let mut problems = problems(&manager, &self.consistency);
         for entry in &mut problems {
             entry.complete_commands(&CommandTarget::of_home(manager.home().path()));
@@ -77,7 +80,7 @@ impl Source for ManagerSource {
             Action::LoadPlan { plan } => manager
                 .load_plan(cluster, CONSOLE_PLAN.to_owned(), plan.as_bytes(), FaultScope::Daemon)
                 .map(drop),
-            Action::CheckPlan { plan } => manager.check_plan(cluster, plan.as_bytes()).map(drop),
+            Action::CheckPlan { plan } => manager.parse_and_check_plan(cluster, plan.as_bytes()).map(drop),
             Action::ClearPlan {} => manager.clear_plan(cluster).map(drop),
         };
 
@@ -111,6 +114,7 @@ fn inject(
     Ok(())
 }
 
+/// Describes a cluster's active fault plan as JSON. Most members are null if there is none.
 fn describe_plan(manager: &ClusterManager, service: &ClusterService) -> Value {
     let plan = service.interceptor().plan.read().clone();
     let plan = plan.as_deref();

@@ -1,7 +1,9 @@
-//! The metrics of tokens in SoftHSM mode, for the metrics server of `strongroom run`.
+//! The metrics of tokens in SoftHSM mode (in which Strongroom replaces SoftHSM), for the metrics server of
+//! `strongroom run`.
 //!
-//! Each token has its own daemon, which saves its metrics in the run's directory so that they outlast the
-//! daemon. The run's own daemon reads these files, and adds up the ones for the same slot.
+//! Each token has its own daemon, which may exit and be started again during a run. Such a daemon therefore
+//! saves its metrics in a file in the run's directory. The run's own daemon reads these files, and adds up
+//! those that belong to the same slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -20,7 +22,9 @@ use strongroom_wire::token_gate::{CLUSTER, RUN_DIRECTORY_PREFIX};
 use super::metrics::cluster_metrics;
 use crate::manager::ClusterManager;
 
+/// The extension of a metrics file, whose stem is the ID of the daemon's process.
 const EXTENSION: &str = "figures";
+const MAX_FILE_MIB: u64 = 1;
 
 /// Saves the metrics of a token's daemon, once a run has requested them.
 #[derive(Default)]
@@ -53,7 +57,7 @@ impl Exporter {
             let saved =
                 Saved { home: manager.home().path().to_owned(), metrics: cluster_metrics(manager, &service) };
             let content = serde_json::to_vec(&saved).expect("a token's home directory has an ASCII name");
-            // Writing fails if the run has ended and deleted its directory, which is harmless.
+            // Ignore an error. Writing fails once the run has ended and deleted its directory.
             let _ = files::replace(file, &file.with_extension("new"), &content, PUBLIC);
         }
     }
@@ -66,14 +70,14 @@ pub(super) fn collect(home: &Home) -> Vec<ClusterMetrics> {
         return Vec::new();
     };
 
-    // A status request makes a token's daemon save its metrics. The request fails if that daemon has exited,
-    // but then it has already saved them.
-    for home in read(&directory).map(|(_, saved)| saved.home).collect::<BTreeSet<_>>() {
+    // Request the status from each token's daemon, because that makes the daemon save its current metrics.
+    // The request fails if the daemon has exited, but then it has already saved its final metrics.
+    for home in read_saved(&directory).map(|(_, saved)| saved.home).collect::<BTreeSet<_>>() {
         let _ = call::<Status>(&Home::new(home), ControlRequest::Status);
     }
 
     let mut tokens = BTreeMap::new();
-    for (slot, Saved { mut metrics, .. }) in read(&directory) {
+    for (slot, Saved { mut metrics, .. }) in read_saved(&directory) {
         metrics.name = format!("softhsm-{slot}");
         if let Some(earlier) = tokens.remove(&slot) {
             metrics.add_counters(earlier);
@@ -87,14 +91,14 @@ fn is_run_directory(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(RUN_DIRECTORY_PREFIX))
 }
 
-/// Returns the saved metrics with their slots, oldest first.
-fn read(directory: &Path) -> impl Iterator<Item = (u64, Saved)> {
+/// Returns the saved metrics with their slots, oldest first. Files that can't be read are skipped.
+fn read_saved(directory: &Path) -> impl Iterator<Item = (u64, Saved)> {
     let mut paths = entries(directory).unwrap_or_default();
     paths.retain(|path| path.extension() == Some(EXTENSION.as_ref()));
     paths.sort_by_cached_key(|path| files::stamp(path).ok().map(|stamp| stamp.changed));
 
     paths.into_iter().filter_map(|path| {
-        let saved: Saved = serde_json::from_slice(&files::read_regular(&path, 1).ok()?).ok()?;
+        let saved: Saved = serde_json::from_slice(&files::read_regular(&path, MAX_FILE_MIB).ok()?).ok()?;
         Some((homes::slot_of(&saved.home)?, saved))
     })
 }

@@ -1,4 +1,5 @@
-//! Restores the records of an AWS API from a backup archive.
+//! Restores the records of an AWS API from a backup archive. Each API keeps its resources as records in a
+//! store of its own, in the home directory or in etcd.
 
 use strongroom_aws_private_ca::Restoration;
 use strongroom_cluster::{Archive, ClusterError, SystemClock};
@@ -25,12 +26,14 @@ impl Recovery<'_> {
         quarantine: &mut Quarantine,
     ) -> Result<(), RecoveryError> {
         let manager = self.manager;
+        // The CloudHSM API's records refer to backups, whose archives are embedded in this archive.
         if api == AwsApi::CloudHsm {
             manager.backups().add_nested(archive)?;
         }
 
-        // Move the confirmed time back to the backup. A deletion that the restored records schedule may have
-        // been canceled after the backup, so it must not run immediately.
+        // Move the confirmed time, which decides when scheduled deletions take effect, back to the backup's
+        // time. The restored records may schedule a deletion that was canceled after the backup, and the user
+        // needs time to cancel it again.
         let confirmed = manager.confirmed_time();
         confirmed.set(archive.header.created.min(confirmed.now()));
 
@@ -51,10 +54,11 @@ impl Recovery<'_> {
         let Some(stores) = manager.stores() else {
             let store = SledStore::open(&home.records_of(api))?;
             manager.inventory().change(|inventory| inventory.apis.insert(api));
-            manager.local_stores.replace(Part::Api(api), &store);
+            manager.local_stores.watch_new(Part::Api(api), &store);
             return wiping_stack(|| replace_records(&store, records, revision));
         };
 
+        // The records go to etcd. The inventory lists only the APIs whose stores are in the home directory.
         manager.inventory().change(|inventory| inventory.apis.remove(&api));
         if let Some(corrupt) = stores.damaged_records(api.name())? {
             let records = wiping_stack(|| records.collect::<Result<_, ClusterError>>())?;
@@ -65,14 +69,18 @@ impl Recovery<'_> {
 
         let store = stores.records(api.name())?;
         let written = wiping_stack(|| replace_records(&*store, records, revision));
+        // Deregister from the store, so that other machines don't wait for this one to apply their commits.
         if let Some(shared) = store.shared() {
             shared.leave();
         }
         written
     }
 
-    /// Makes the CloudHSM API's records describe the nodes that exist after a restore. Each cluster in
-    /// `absent` that was closed loses its HSMs. Returns a warning if the update fails.
+    /// Makes the CloudHSM API's records describe the nodes that exist after a restore. Returns a warning if
+    /// the update fails.
+    ///
+    /// `absent` names clusters that weren't restored. The HSMs of each are removed from the records, unless
+    /// the daemon still expects the cluster or reports it as unavailable.
     pub(super) fn sync_hsm_records(&self, mut absent: Vec<String>) -> Option<String> {
         let manager = self.manager;
         absent.retain(|name| {
@@ -86,7 +94,7 @@ impl Recovery<'_> {
     }
 }
 
-/// Returns whether a part is the records of the CloudHSM API, or one of that API's clusters.
+/// Returns whether `part` denotes the records of the CloudHSM API, or one of that API's clusters.
 pub(super) fn belongs_to_cloudhsm_api(part: &Part) -> bool {
     match part {
         Part::Cluster(name) => is_managed_cluster(name),
@@ -94,12 +102,12 @@ pub(super) fn belongs_to_cloudhsm_api(part: &Part) -> bool {
     }
 }
 
-/// Replaces all records of a store, in batches. The store's final revision is at least `backed_up`, so that
-/// it can still be compared with the backup's revision.
+/// Replaces all records of a store, in batches. The store's final revision is at least `backup_revision`, so
+/// that the store never seems older than the backup.
 fn replace_records(
     store: &dyn Store,
     records: impl Iterator<Item = Result<(Vec<u8>, Vec<u8>), ClusterError>>,
-    backed_up: Revision,
+    backup_revision: Revision,
 ) -> Result<(), RecoveryError> {
     let Snapshot { mut revision, records: existing } = store.load()?;
 
@@ -117,7 +125,7 @@ fn replace_records(
     let mut batches = store.batch_limit().split(deletions.chain(additions)).peekable();
     while let Some(batch) = batches.next() {
         let is_last = batches.peek().is_none();
-        let next = if is_last { backed_up.max(revision + 1) } else { revision + 1 };
+        let next = if is_last { backup_revision.max(revision + 1) } else { revision + 1 };
         store.copy(revision, batch, next)?;
         revision = next;
     }

@@ -1,5 +1,5 @@
-//! Moves the corrupt records of a cluster from etcd into the quarantine, so that a backup can
-//! replace them.
+//! Moves the corrupt records of a cluster from etcd into a file in the quarantine (the directory for replaced
+//! data), so that a backup can replace them.
 
 use base64ct::{Base64, Encoding};
 use serde_json::json;
@@ -37,8 +37,9 @@ impl Recovery<'_> {
         let store = stores.store_of(name).map_err(MachinesError::Store)?;
         let records = store.read_abandoned().map_err(MachinesError::Store)?;
 
-        // Open the cluster again, because another machine may have repaired it. If a repair comes after this
-        // check, discarding the records fails.
+        // Try to open the cluster once more, and keep its records if they are no longer corrupt, because
+        // another machine may have repaired them. A repair after this check is safe too, since it makes
+        // `discard` fail.
         let manager = self.manager;
         let opened = open_shared(
             manager.home(),
@@ -54,8 +55,8 @@ impl Recovery<'_> {
         }
         save_raw_records(quarantine, name, &records)?;
 
-        // If the daemon crashes after the discard, the cluster must count as lost, and not as deleted by
-        // another machine.
+        // List the cluster as local in the inventory before discarding it. After a crash, its absence from
+        // etcd then counts as a loss, and not as a deletion by another machine.
         manager
             .inventory()
             .change(|inventory| inventory.clusters.entry(name.to_owned()).or_default().is_shared = false);

@@ -21,16 +21,16 @@ pub enum RecoveryError {
     /// An earlier restore is unfinished.
     #[error(transparent)]
     Interrupted(#[from] RestoreMarker),
-    /// A restore has failed after changing some parts.
+    /// A restore has failed after it had already changed some clusters, API records or files.
     #[error("the restore has stopped halfway: {0}. Then run the same command again, which continues it")]
     Halfway(Box<Self>),
-    /// The files of the given cluster can't be moved into the quarantine.
+    /// The files of the named cluster can't be moved into the quarantine, the directory for replaced data.
     #[error("the files of the former cluster {0} can't be moved away: {1}")]
     NotQuarantined(String, io::Error),
-    /// The records of the given cluster can't be removed from etcd.
+    /// The records of the named cluster can't be removed from etcd.
     #[error("cluster {0} in etcd wasn't replaced: {1}")]
     NotDiscarded(String, Box<StartError>),
-    /// `strongroom store accept` names a part that is being served normally.
+    /// `strongroom store accept` names a cluster or an API that is being served normally.
     #[error(
         "the daemon hasn't refused the store of {0}, so there is nothing to accept: see `strongroom status`"
     )]

@@ -1,5 +1,7 @@
-//! Executes the plan of a restore. All decisions are made in `plan/`. Whatever the restore replaces is moved
-//! into a quarantine, and never deleted.
+//! Executes the plan of a restore. All decisions are made in `plan/`.
+//!
+//! A restore writes one or more *parts*: clusters, the records of an AWS API, or the configuration files.
+//! Whatever it replaces is never deleted, but moved into a *quarantine*, a new directory in `replaced/`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -36,14 +38,14 @@ struct Run<'a> {
 
 /// Plans a restore, and executes the plan unless the request is a dry run.
 pub(super) fn restore(manager: &ClusterManager, request: &RestoreRequest) -> Result<Restored, RecoveryError> {
-    let given = request.keys.as_ref().map(parse_key_copies).transpose()?.map(Arc::new);
-    // The backup schedule follows replaced key files within seconds anyway. A dry run must do so too, or it
-    // would plan a different restore than the real one.
-    let copied = manager.follow_key_files(true)?;
+    let given_keys = request.keys.as_ref().map(parse_key_copies).transpose()?.map(Arc::new);
+    // React to replaced key files even in a dry run, which would otherwise plan a different restore than the
+    // real one. This side effect is harmless, because the backup schedule would react within seconds anyway.
+    let copied_keys = manager.reconcile_key_files()?;
 
     // Read and verify the whole archive before anything is changed, and before taking the maintenance lock,
     // so that backups don't wait for a download.
-    let opened = manager.backups().read_with(&request.source, given.or(copied).as_ref())?;
+    let opened = manager.backups().read_with(&request.source, given_keys.or(copied_keys).as_ref())?;
     Recovery::start(manager).restore(request, opened)
 }
 
@@ -61,13 +63,14 @@ impl Recovery<'_> {
             apis.retry();
         }
 
-        // The APIs' records don't matter when one ordinary cluster is restored from the installation's own
-        // backup.
+        // Skip the slow survey of the APIs' records if they don't matter, which is when a cluster that
+        // belongs to no API is restored from the installation's own backup.
         let is_ordinary_cluster = matches!(
             &request.selection,
             Selection::Cluster(selection) if AwsApi::of_cluster(&selection.name).is_none()
         );
-        let home = self.survey(&archive, &opened.keys, !(archive.has_own_keys && is_ordinary_cluster));
+        let with_apis = !(archive.has_own_keys && is_ordinary_cluster);
+        let home = self.survey(&archive, &opened.keys, with_apis);
         let first_plan = plan(&archive, &home, request)?;
         if first_plan.keys != KeyStep::Adopt {
             manager.check_sealing()?;
@@ -82,8 +85,11 @@ impl Recovery<'_> {
 
         let (mut report, plan) = self.without_apis(|| {
             // Plan again, because a client may have created something before the APIs stopped.
-            let home =
-                HomeState { api_clusters: home.api_clusters, ..self.survey(&archive, &opened.keys, true) };
+            let with_apis = true;
+            let current = self.survey(&archive, &opened.keys, with_apis);
+            // Keep the earlier list of the CloudHSM API's clusters, because the stopped API can't provide
+            // one.
+            let home = HomeState { api_clusters: home.api_clusters, ..current };
             let plan = plan(&archive, &home, request)?;
             Ok((self.execute(request, &plan, &mut opened, &archive, &home)?, plan))
         })?;
@@ -107,8 +113,8 @@ impl Recovery<'_> {
         let run = Run { request, plan, opened, quarantine, report: plan.report(archive, home) };
         let outcome = if plan.is_single { self.run_or_undo(run) } else { self.run_with_marker(run) };
 
-        // Clusters can be lost at this point: the archive may be missing one, or a failed restore has moved
-        // one away.
+        // Register the expected clusters that don't exist now. The archive may have been missing one, or a
+        // failed restore may have moved one away.
         self.manager.register_lost_clusters();
         outcome
     }
@@ -125,9 +131,11 @@ impl Recovery<'_> {
         };
 
         if let Err(error) = self.write_parts(&mut run, reservations) {
-            // Undo the restore only while the previous root keys are in use, because the previous files need
-            // them.
-            if plan.keys != KeyStep::Adopt || !self.manager.is_own_key_ring(&run.opened.keys) {
+            // Don't undo the restore once the backup's root keys were adopted, because the previous cluster's
+            // files can't be decrypted with them.
+            let has_adopted_keys =
+                plan.keys == KeyStep::Adopt && self.manager.is_own_key_ring(&run.opened.keys);
+            if !has_adopted_keys {
                 self.put_back(&plan.clusters[0].options.name, run.quarantine);
             }
             return Err(error);
@@ -150,9 +158,9 @@ impl Recovery<'_> {
         report.set_aside = quarantine.finish();
         written.map_err(|error| RecoveryError::Halfway(Box::new(error)))?;
 
-        // The marker may still list parts of an earlier, interrupted restore. A restore of everything gives
-        // up those clusters, because its backup may not have them. Incomplete API records stay marked, and so
-        // unavailable.
+        // The marker may still list parts from an earlier, interrupted restore. After a restore of
+        // everything, drop all clusters from the marker, because this backup may not contain them. API
+        // records that weren't restored remain listed, which keeps their incomplete stores unavailable.
         let is_everything =
             request.selection == Selection::Everything && opened.archive.installation.is_whole;
         if is_everything {
@@ -203,7 +211,7 @@ impl Recovery<'_> {
                 if !plan.is_single {
                     self.quarantine_client_files(quarantine)?;
                 }
-                manager.adopt(keys, quarantine)?;
+                manager.adopt_root_keys(keys, quarantine)?;
                 for reservation in &mut reservations {
                     reservation.clear_unavailable();
                 }
@@ -227,8 +235,8 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Quarantines `client.toml` and `secrets.json`, and clears the slots. All three describe the clusters
-    /// that were just moved away.
+    /// Quarantines `client.toml` and `secrets.json`, and clears the inventory's list of slots. All three
+    /// describe the clusters that were just moved away.
     fn quarantine_client_files(&self, quarantine: &mut Quarantine) -> Result<(), HomeError> {
         let home = self.manager.home();
         for file in [home.client_config(), home.secrets()] {
@@ -239,7 +247,8 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Writes the plan's files, except `client.toml` and `secrets.json`, which the command writes.
+    /// Writes the plan's files, except `client.toml` and `secrets.json`. Those two are returned to the
+    /// `strongroom` command, which writes them.
     fn write_files(&self, plan: &FilePlan, quarantine: &mut Quarantine) -> Result<(), RecoveryError> {
         let manager = self.manager;
         let home = manager.home();
@@ -252,7 +261,7 @@ impl Recovery<'_> {
         }
         manager.authorities.import(&plan.listed, |path| quarantine.move_in(path))?;
         manager.authorities.repair();
-        if let Some(chain) = manager.api_chain() {
+        if let Some(chain) = manager.read_api_chain() {
             write(&home.api_ca(), chain.root.to_pem().as_bytes(), files::PUBLIC)?;
         }
 
@@ -329,11 +338,11 @@ impl Recovery<'_> {
         may_shut_down: bool,
     ) -> Result<NameReservation<'a>, RecoveryError> {
         let clusters = &self.manager.clusters;
-        let occupant = if may_shut_down { clusters.find(name) } else { None };
+        let occupant = if may_shut_down { clusters.wait_and_find(name) } else { None };
         let Some(service) = occupant else { return Ok(clusters.reserve_or_take_over(name)?) };
 
-        // Count the objects only after the last call has ended, because an application may still create a
-        // key.
+        // Count the objects again after the last call has ended, because an application may have created a
+        // key since the restore was planned.
         service.shut_down(|| match service.cluster().info().objects as u64 {
             0 => Ok(()),
             objects => {
@@ -357,8 +366,8 @@ impl Recovery<'_> {
 
     /// Quarantines the files of a cluster that is being replaced, and its records in etcd.
     pub(super) fn move_cluster(&self, name: &str, quarantine: &mut Quarantine) -> Result<(), RecoveryError> {
-        // A local cluster and a cluster in etcd can have the same name. Only the local one is moved in that
-        // case.
+        // A local cluster and a cluster in etcd can have the same name. In that case the restore replaces
+        // only the local one, so leave etcd alone.
         if !self.manager.home().cluster(name).exists() {
             self.quarantine_from_etcd(name, quarantine)?;
         }

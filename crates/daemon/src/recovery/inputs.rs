@@ -1,5 +1,12 @@
-//! The inputs of a restore's plan, as plain values: the content of the backup archive, and the state of the
-//! installation. `survey.rs` collects them, so that planning needs no I/O.
+//! The inputs of a restore's plan, as plain values: the content of the backup archive ([`ArchiveInfo`]), and
+//! the state of the installation ([`HomeState`]). `survey.rs` collects them, so that planning needs no I/O.
+//!
+//! Some terms that the fields use:
+//!
+//! - A [`Part`] is what can be restored on its own: a cluster, the records of an AWS API, or the
+//!   configuration files.
+//! - An [`Inventory`] lists the clusters, API records and files that an installation must have.
+//! - A *twin* is a cluster that imitates another device. Its file describes that device's behavior.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -10,6 +17,8 @@ use strongroom_daemon_control::{BackupInfo, Part};
 use strongroom_daemon_home::{AwsApi, Home, Inventory, ListedFile};
 use strongroom_model::{Blob, Role, UserName};
 
+use crate::manager::apis::ClusterRecord;
+
 /// The hashes of users' passwords.
 pub(super) type PasswordHashes = BTreeMap<(Role, UserName), String>;
 
@@ -18,18 +27,19 @@ pub(super) type PasswordHashes = BTreeMap<(Role, UserName), String>;
 #[cfg_attr(test, derive(Debug))]
 pub(super) struct ArchiveInfo {
     pub(super) id: String,
+    /// When the backup was created, in seconds since 1970.
     pub(super) created: u64,
-    pub(super) bytes: u64,
-    /// Whether the archive has the whole installation rather than one cluster.
+    pub(super) size_bytes: u64,
+    /// Whether the archive contains the whole installation rather than one cluster.
     pub(super) is_whole: bool,
     /// Whether the archive's root keys are current or previous keys of this installation.
     pub(super) has_own_keys: bool,
     pub(super) clusters: Vec<BackedUpCluster>,
-    /// The APIs whose records are in the archive, and whether users have created anything in each.
-    pub(super) apis: BTreeMap<AwsApi, bool>,
+    /// The APIs whose records are in the archive.
+    pub(super) apis: BTreeMap<AwsApi, BackedUpRecords>,
     /// The parts that couldn't be read when the backup was created, as phrases for messages.
     pub(super) missing: Vec<String>,
-    /// The subset of `missing` that an inventory can list.
+    /// Those of the `missing` parts that an inventory can list, in the form of inventory entries.
     pub(super) missing_parts: Inventory,
     /// The content of the CAs, `client.toml` and `secrets.json`.
     pub(super) files: BTreeMap<ListedFile, Blob>,
@@ -38,7 +48,14 @@ pub(super) struct ArchiveInfo {
     /// The content of the twins' files, keyed by their paths relative to the home directory.
     pub(super) twins: BTreeMap<String, Blob>,
     /// The address at which the AWS APIs were served.
-    pub(super) aws: Option<SocketAddr>,
+    pub(super) aws_address: Option<SocketAddr>,
+}
+
+/// Whether the records of an API in a backup archive include anything that users have created.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum BackedUpRecords {
+    Empty,
+    WithData,
 }
 
 /// A cluster in a backup archive.
@@ -47,13 +64,18 @@ pub(super) struct ArchiveInfo {
 pub(super) struct BackedUpCluster {
     /// Empty in archive formats 1 and 2, which store neither the name nor the nodes.
     pub(super) name: String,
+    /// The cluster's identity, independent of its name.
     pub(super) lineage: Lineage,
+    /// The numbers of the cluster's nodes.
     pub(super) nodes: Vec<u16>,
+    /// The lowest number for nodes that are added later.
     pub(super) next_node: u16,
+    /// Whether the cluster is hidden from applications, and so has no PKCS#11 slot.
     pub(super) is_hidden: bool,
-    pub(super) objects: u64,
+    pub(super) object_count: u64,
+    /// The label of the cluster's PKCS#11 token.
     pub(super) label: String,
-    pub(super) bytes: u64,
+    pub(super) size_bytes: u64,
     pub(super) password_hashes: PasswordHashes,
 }
 
@@ -66,8 +88,8 @@ pub(super) struct HomeState {
     pub(super) inventory: Inventory,
     /// The APIs that have data or are unavailable.
     pub(super) apis: BTreeMap<AwsApi, ExistingRecords>,
-    /// The clusters that the CloudHSM API knows, and whether each has HSMs.
-    pub(super) api_clusters: BTreeMap<String, bool>,
+    /// The clusters that the CloudHSM API has records of, by name.
+    pub(super) api_clusters: BTreeMap<String, ClusterRecord>,
     /// The installation's backups, oldest first.
     pub(super) backups: Vec<BackupInfo>,
     pub(super) uses_etcd: bool,
@@ -77,30 +99,35 @@ pub(super) struct HomeState {
     pub(super) free_bytes: Option<u64>,
     /// The content of the intact CAs, and of `client.toml` and `secrets.json`.
     pub(super) files: BTreeMap<ListedFile, Blob>,
-    /// The path of the daemon's configuration file. `config` has its content, if the file is intact.
+    /// The path of the daemon's configuration file.
     pub(super) config_file: PathBuf,
+    /// The content of `config_file`, if the file is intact.
     pub(super) config: Option<Blob>,
-    /// The paths that already exist among the archive's twins, `config.toml` and `root.key`.
-    pub(super) existing: BTreeSet<PathBuf>,
+    /// Which of these files already exist in the home directory: `root.key`, an intact `config.toml`, and an
+    /// intact file for each of the archive's twins.
+    pub(super) existing_paths: BTreeSet<PathBuf>,
     /// For each cluster, the current hashes of the users who have saved passwords in the archive.
     pub(super) password_hashes: BTreeMap<String, PasswordHashes>,
-    pub(super) has_fast_hashes: bool,
-    /// The system time, in seconds since 1970, like `confirmed_time`.
+    /// Whether the daemon hashes passwords at the insecure low cost that is meant for tests.
+    pub(super) has_fast_password_hashes: bool,
+    /// The system time, in seconds since 1970.
     pub(super) now: u64,
+    /// The time that decides when scheduled deletions take effect. It lags behind `now` after a clock jump.
     pub(super) confirmed_time: u64,
 }
 
 /// How the root keys of an installation relate to those of an archive.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyComparison {
-    /// The source of the root keys, if the source is external and provides other keys than the archive's.
-    pub(super) fixed_source: Option<String>,
+    /// Describes the external source of the daemon's root keys, such as a command, if those keys differ from
+    /// the archive's. A restore can't replace such keys.
+    pub(super) conflicting_source: Option<String>,
     /// Whether the key files are symbolic links.
     pub(super) are_keys_linked: bool,
     /// Whether the archive has previous root keys that the daemon doesn't know.
     pub(super) has_unknown_previous_keys: bool,
-    /// Whether those unknown keys include the installation's very first root key.
-    pub(super) has_other_first_key: bool,
+    /// Whether adding those keys to the daemon's key ring would change the ring's first (oldest) root key.
+    pub(super) merge_changes_first_key: bool,
 }
 
 /// A cluster that the installation already has.
@@ -114,7 +141,8 @@ pub(super) enum ExistingCluster {
 pub(super) struct ServedCluster {
     pub(super) lineage: Lineage,
     pub(super) label: String,
-    pub(super) objects: u64,
+    pub(super) object_count: u64,
+    /// Whether the cluster is stored in etcd, where other machines can serve it too.
     pub(super) is_shared: bool,
 }
 
@@ -129,8 +157,11 @@ pub(super) enum ExistingRecords {
 #[derive(Clone, Debug)]
 pub(super) enum DataState {
     Corrupt,
-    /// The part can be recovered without any loss, as the message explains.
-    Intact(String),
+    /// The part can probably be recovered without any loss. `advice` is the part's error message, which says
+    /// how.
+    Intact {
+        advice: String,
+    },
 }
 
 impl ArchiveInfo {
@@ -159,7 +190,7 @@ impl HomeState {
         })
     }
 
-    /// Returns the archive's entry in the installation's list of backups.
+    /// Returns the archive's entry in `backups`, if the installation has that backup.
     pub(super) fn entry_of(&self, archive: &ArchiveInfo) -> Option<&BackupInfo> {
         self.backups.iter().find(|info| info.id == archive.id)
     }

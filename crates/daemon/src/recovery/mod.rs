@@ -3,7 +3,8 @@
 //!
 //! A restore has three steps. `survey.rs` describes the archive and the installation with the types in
 //! `inputs.rs`, `plan/` decides what to do from those values alone, and `executor.rs` executes the plan.
-//! Afterward, `consistency/` checks that the parts agree, as it does for `strongroom status`.
+//! Afterward, `consistency/` checks that the clusters, API records and files agree with each other, as it
+//! does for `strongroom status`.
 
 mod api_records;
 mod consistency;
@@ -73,7 +74,8 @@ pub fn backup_command(
             return Ok(ControlResponse::Restored(Box::new(restored?)));
         }
         BackupCommand::CheckConsistency => {
-            // The command has just written the restored `client.toml` and `secrets.json`.
+            // The command sends this request after it has written the restored `client.toml` and
+            // `secrets.json`, so list those files as expected from now on.
             manager.add_files_to_inventory(&ListedFile::OF_USERS);
             return Ok(ControlResponse::Disagreements(Consistency::default().problems(manager)));
         }
@@ -85,6 +87,7 @@ pub fn backup_command(
             let keys = keys.as_ref().map(parse_key_copies).transpose()?.map(Arc::new);
             return Ok(ControlResponse::Verified(backups.verify(&source, keys.as_ref())?));
         }
+        // Without a destination, the copy is a new backup in this installation. With one, it's an export.
         BackupCommand::Copy { id, to: None } => {
             audited(manager, backups.copy(&id, None)?, |id| OwnerAction::CreateBackup { id })
         }
@@ -100,8 +103,8 @@ pub fn backup_command(
     Ok(ControlResponse::Backup(Box::new(info)))
 }
 
-/// Records an action in the audit logs of each cluster in a backup, and returns the backup. `action` receives
-/// the backup's ID.
+/// Records an action in the audit logs of each cluster in a backup, and returns the backup. `action` builds
+/// the action from the backup's ID.
 fn audited(manager: &ClusterManager, info: BackupInfo, action: fn(String) -> OwnerAction) -> BackupInfo {
     for cluster in info.clusters() {
         manager.audit(cluster, &action(info.id.clone()));
@@ -119,7 +122,8 @@ pub fn plan_for_new_home(
     opened: &OpenedArchive,
     request: &RestoreRequest,
 ) -> Result<Restored, RecoveryError> {
-    let archive = ArchiveInfo::new(opened, false)?;
+    let has_own_keys = false;
+    let archive = ArchiveInfo::new(opened, has_own_keys)?;
     let home = HomeState::for_new_home(home);
     Ok(plan::plan(&archive, &home, request)?.report(&archive, &home))
 }

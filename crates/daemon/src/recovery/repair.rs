@@ -1,4 +1,8 @@
-//! Repairs unavailable clusters and AWS APIs without a backup, or gives them up.
+//! Repairs unavailable clusters and AWS APIs without a backup.
+//!
+//! The daemon *retries* a store that has failed for a temporary reason. The user can *accept* a store as it
+//! is, although it fails a check. The user can also *give up* something that is lost, which removes it from
+//! the inventory (the list of what the installation must have).
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,7 +29,7 @@ pub(crate) fn retry_unavailable(manager: &ClusterManager) {
     let _recovery = Recovery::start(manager);
     for (name, problem) in manager.clusters.problems() {
         if is_temporary(&problem) && manager.home().cluster(&name).exists() {
-            // If the cluster stays unavailable, `strongroom status` reports why.
+            // Ignore an error. If the cluster remains unavailable, `strongroom status` reports why.
             let _ = manager.reopen(&name);
         }
     }
@@ -41,7 +45,8 @@ fn is_temporary(problem: &UnavailableError) -> bool {
 
 impl Recovery<'_> {
     /// Implements `strongroom store accept`. Serves a store in the home directory as it is, although it
-    /// doesn't match its commit marker. API records or files that are lost are given up instead.
+    /// doesn't match its commit marker (the file with its last acknowledged revision). API records or files
+    /// that are lost are given up instead.
     pub(crate) fn accept_store(&self, part: &Part) -> Result<(), RecoveryError> {
         let manager = self.manager;
         match (part, manager.problem_of(part)) {
@@ -68,13 +73,15 @@ impl Recovery<'_> {
         if let Some(stores) = self.manager.stores()
             && problem.hint() == RecoveryHint::AcceptOtherCluster
         {
+            // etcd has a different cluster with this name. Give up the expected cluster, and serve that one.
             self.manager.remove_cluster_from_inventory(name);
             self.manager.serve_shared(&stores, name);
             return Ok(());
         }
 
         let home = self.manager.home();
-        let is_in_etcd = self.manager.stores().is_some() && !home.cluster(name).exists();
+        // Accepting helps only a local store that exists and has failed a check.
+        let is_in_etcd = self.manager.uses_etcd() && !home.cluster(name).exists();
         if is_in_etcd
             || problem.is_lost()
             || matches!(problem.hint(), RecoveryHint::Retry | RecoveryHint::InCause)
@@ -121,7 +128,7 @@ impl Recovery<'_> {
     /// Removes the lost CAs and files from the inventory, and quarantines what is left of them.
     fn give_up_files(&self) -> Result<(), RecoveryError> {
         let manager = self.manager;
-        // With a wrong root key, every CA would seem lost.
+        // Check the root key first, because with a wrong key every CA would seem lost.
         manager.check_root_key()?;
 
         let lost = manager.lost_files();
@@ -132,7 +139,7 @@ impl Recovery<'_> {
 
         let mut quarantine = self.create_quarantine()?;
         for (file, loss) in lost {
-            // An incomplete file stays in place, because its entries are in use.
+            // Keep an incomplete file in place, because its entries are in use.
             if loss != Loss::Incomplete {
                 for path in paths_of(file, manager.home()) {
                     quarantine.move_in(path).map_err(|error| quarantine.move_error(error))?;
@@ -143,14 +150,14 @@ impl Recovery<'_> {
         }
         quarantine.finish();
 
-        // Drop the cached CAs, and restart the APIs, which then write the new root certificate for their
-        // clients.
+        // Setting the same root keys again drops the cached CAs. Then restart the APIs, so that they write
+        // the new root certificate for their clients.
         manager.authorities.switch_root_keys(&manager.keys().roots());
         self.without_apis(|| Ok(()))
     }
 
-    /// Deletes an unavailable cluster. No last backup can be created of such a cluster, so its files are
-    /// quarantined instead. Returns the path of the quarantine.
+    /// Deletes an unavailable cluster. Such a cluster can't be backed up first, so its files are moved into a
+    /// new directory in `replaced/` instead. Returns that directory's path.
     pub(crate) fn delete_unavailable(&self, name: &str) -> Result<PathBuf, RecoveryError> {
         let manager = self.manager;
         manager.check_root_key()?;
@@ -161,7 +168,9 @@ impl Recovery<'_> {
             Ok(_) => return Err(ManagerError::Exists.into()),
         };
 
-        let may_be_in_etcd = manager.stores().is_some() && !manager.home().cluster(name).exists();
+        // Unless the cluster is lost anyway, don't delete one that other machines or an AWS API may depend
+        // on.
+        let may_be_in_etcd = manager.uses_etcd() && !manager.home().cluster(name).exists();
         if !problem.is_lost() && (may_be_in_etcd || AwsApi::of_cluster(name).is_some()) {
             return Err(ManagerError::Unavailable(problem).into());
         }
@@ -187,15 +196,16 @@ impl Recovery<'_> {
             directory.display()
         );
 
-        // A lost inventory is rebuilt from the newest backup, so that backup must no longer list the cluster.
+        // Create a backup without the cluster. If the inventory is ever lost, it's rebuilt from the newest
+        // backup, and would otherwise list the cluster again.
         if let Err(error) = self.back_up_installation() {
             tracing::warn!("the backup after that has failed: {error}");
         }
         Ok(directory)
     }
 
-    /// Records in etcd that a cluster which etcd has lost is given up, so that the other machines give it up
-    /// too.
+    /// If the cluster was stored in etcd, records there that it was given up, so that the other machines stop
+    /// expecting it too.
     fn give_up_in_etcd(&self, name: &str) -> Result<(), RecoveryError> {
         if let Some(stores) = self.manager.stores()
             && let Some(listed) = self.manager.inventory().get().clusters.get(name)

@@ -1,4 +1,7 @@
 //! Replaces the root keys while the clusters keep serving, and adds previous root keys from a backup.
+//!
+//! The root keys encrypt (*seal*) all clusters and backups. The *key ring* consists of the current keys and
+//! all previous ones. With etcd, it's published there for the other machines.
 
 use std::io;
 use std::sync::Arc;
@@ -38,8 +41,8 @@ impl Recovery<'_> {
     /// Replaces the root keys with the `given` keys, or else with random keys, and creates a backup under
     /// them.
     ///
-    /// Passing the current keys repeats only the resealing and the backup. After another machine's rotation,
-    /// only that machine's keys are accepted, unless `force` discards them.
+    /// Passing the current keys repeats only the resealing and the backup. If another machine has rotated the
+    /// keys, only its new keys are accepted, unless `force` is set to override that rotation.
     pub(crate) fn rotate_root_keys(
         &self,
         given: Option<&KeyCopies>,
@@ -47,8 +50,8 @@ impl Recovery<'_> {
     ) -> Result<RotatedKeys, RecoveryError> {
         let manager = self.manager;
         manager.check_root_key()?;
-        RestoreMarker::check(manager.home(), None)?;
-        manager.follow_key_files(true)?;
+        RestoreMarker::check_any(manager.home())?;
+        manager.reconcile_key_files()?;
         let published = manager.stores().map(|stores| stores.read_keys()).transpose()?.flatten();
 
         let key_files = manager.key_files.lock();
@@ -56,7 +59,8 @@ impl Recovery<'_> {
         let external_source = if own.source().is_external() { Some(own.source().to_string()) } else { None };
         let keys = Arc::new(choose_keys(given, external_source.as_deref())?);
 
-        // The key ring in etcd opens only if `keys` are those of the machine that has published it.
+        // The key ring in etcd can be decrypted only with the keys of the machine that has published it. So
+        // `published_ring` is `Some` only if `keys` are those keys.
         let published_ring =
             published.and_then(|published| KeyRing::published(&keys, &published.value, own.source()));
         if manager.has_outdated_keys() && published_ring.is_none() && !force {
@@ -67,7 +71,8 @@ impl Recovery<'_> {
             if !is_new(&keys, &own) {
                 return Err(RotationError::NotNew.into());
             }
-            // This machine may have missed several rotations, and their backups need the keys in between.
+            // Merge the published ring, because this machine may have missed several rotations, and the
+            // backups from that time need the keys in between.
             let known = published_ring.map_or_else(|| KeyRing::clone(&own), |ring| own.merged(&ring));
             manager.use_keys(known.rotate(manager.home(), keys).map_err(RotationError::NotWritten)?);
         }
@@ -101,8 +106,8 @@ impl Recovery<'_> {
         let merged = manager.keys().merged(backup_keys);
         merged.save(manager.home()).map_err(OtherKeysError::NotReplaced)?;
 
-        // Running clusters keep using the previous first key until the daemon restarts, and so must their
-        // logs.
+        // The audit logs are authenticated with the ring's first key. Switch them to the new one only if no
+        // cluster is running, because running clusters keep using the previous key until the daemon restarts.
         if changes_first && manager.services().is_empty() {
             manager.logs().switch_root_keys(merged.first_root());
         }

@@ -21,14 +21,14 @@ pub fn run_scheduled_backups(manager: &ClusterManager) {
         return;
     }
 
-    // Backups need the right root keys too. An error is ignored here, because the commands that need the key
-    // files report it.
-    let _ = manager.follow_key_files(false);
+    // React to replaced key files first, because backups need the right root keys. An error is ignored here,
+    // because the commands that need the key files report it.
+    let _ = manager.poll_key_files();
     manager.confirmed_time().save_if_due();
     manager.add_files_to_inventory(&ListedFile::OF_USERS);
 
     let recovery = Recovery::start(manager);
-    attempt(manager, &manager.backup_problem, || {
+    run_unless_failed_recently(manager, &manager.backup_problem, || {
         // Try every backup even if one fails, and return the first error.
         let now = SystemClock.now();
         let mut outcome = recovery.back_up_installation_if_due(now);
@@ -43,11 +43,12 @@ pub fn run_scheduled_backups(manager: &ClusterManager) {
 /// Moves archives to the bucket if one is configured, checks them, and deletes expired backups. A bucket can
 /// be slow, so the work is done without the maintenance lock.
 pub(crate) fn maintain_archives(manager: &ClusterManager) {
-    // Wait for a running restore, which may be about to list the content of an old backup.
+    // Wait for a running restore to finish. It may be about to list the content of an old backup, which must
+    // not expire in the meantime.
     drop(Recovery::start(manager));
 
     let backups = manager.backups();
-    attempt(manager, &manager.archive_problem, || {
+    run_unless_failed_recently(manager, &manager.archive_problem, || {
         backups.copy_from_others();
 
         // Run every step even if one fails, and return the first error.
@@ -59,7 +60,7 @@ pub(crate) fn maintain_archives(manager: &ClusterManager) {
 }
 
 /// Runs `work` unless it has failed within the last [`RETRY_DELAY`], and keeps its latest error in `problem`.
-fn attempt(
+fn run_unless_failed_recently(
     manager: &ClusterManager,
     problem: &Mutex<Option<ScheduleError>>,
     work: impl FnOnce() -> Result<(), RecoveryError>,
@@ -68,8 +69,9 @@ fn attempt(
         return;
     }
 
-    // Wrong keys and unfinished restores are reported as separate problems. They block expiry too, so that no
-    // backup expires while no new one can be created.
+    // Skip the work while the root keys are wrong or a restore is unfinished, which are both reported
+    // separately. Deleting expired backups is skipped too, so that none expires while no new one can be
+    // created.
     let is_blocked = manager.keys().changed().is_some()
         || manager.has_outdated_keys()
         || RestoreMarker::read(manager.home()).is_some();

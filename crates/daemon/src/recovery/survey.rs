@@ -1,4 +1,5 @@
-//! Collects the inputs of a restore's plan from the backup archive and from the installation.
+//! Collects the inputs of a restore's plan from the backup archive and from the installation. `inputs.rs`
+//! describes each value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -14,8 +15,8 @@ use strongroom_node::Clock;
 
 use super::Recovery;
 use super::inputs::{
-    ArchiveInfo, BackedUpCluster, DataState, ExistingCluster, ExistingRecords, HomeState, KeyComparison,
-    PasswordHashes, ServedCluster,
+    ArchiveInfo, BackedUpCluster, BackedUpRecords, DataState, ExistingCluster, ExistingRecords, HomeState,
+    KeyComparison, PasswordHashes, ServedCluster,
 };
 use crate::manager::inventory::listed_files::{is_intact, is_intact_twin, read_intact};
 use crate::manager::quarantine::are_keys_linked;
@@ -29,14 +30,16 @@ impl ArchiveInfo {
     pub(super) fn new(opened: &OpenedArchive, has_own_keys: bool) -> Result<Self, ClusterError> {
         let archive = &opened.archive;
         let installation = &archive.installation;
-        let apis =
-            AwsApi::ALL.into_iter().filter_map(|api| Some((api, installation.api(api.name())?.has_data())));
+        let apis = AwsApi::ALL.into_iter().filter_map(|api| {
+            let has_data = installation.api(api.name())?.has_data();
+            Some((api, if has_data { BackedUpRecords::WithData } else { BackedUpRecords::Empty }))
+        });
         let twins = installation.files.iter().filter(|file| Home::parse_twin_path(&file.name).is_some());
 
         Ok(Self {
             id: archive.header.id.clone(),
             created: archive.header.created,
-            bytes: opened.bytes,
+            size_bytes: opened.bytes,
             is_whole: installation.is_whole,
             has_own_keys,
             clusters: archive.clusters.iter().map(backed_up_cluster).collect::<Result<_, _>>()?,
@@ -46,7 +49,7 @@ impl ArchiveInfo {
             files: backed_up_files(installation),
             config: installation.file(CONFIG.name()).filter(|content| is_intact(CONFIG, content)).cloned(),
             twins: twins.map(|file| (file.name.clone(), file.content.clone())).collect(),
-            aws: installation.aws_address.as_ref().and_then(|address| address.parse().ok()),
+            aws_address: installation.aws_address.as_ref().and_then(|address| address.parse().ok()),
         })
     }
 }
@@ -74,12 +77,12 @@ impl Recovery<'_> {
         let home = manager.home();
 
         let twins = archive.twins.keys().map(|name| home.path().join(name));
-        let mut existing: BTreeSet<_> = twins.filter(|path| is_intact_twin(path)).collect();
+        let mut existing_paths: BTreeSet<_> = twins.filter(|path| is_intact_twin(path)).collect();
         if read_intact(CONFIG, &home.config()).is_some() {
-            existing.insert(home.config());
+            existing_paths.insert(home.config());
         }
         if home.root_key().exists() {
-            existing.insert(home.root_key());
+            existing_paths.insert(home.root_key());
         }
 
         HomeState {
@@ -88,15 +91,15 @@ impl Recovery<'_> {
             inventory: manager.inventory().get(),
             api_clusters: manager.api_clusters().unwrap_or_default(),
             backups: manager.backups().list(None).into_iter().map(Arc::unwrap_or_clone).collect(),
-            uses_etcd: manager.stores().is_some(),
+            uses_etcd: manager.uses_etcd(),
             keys: self.compare_keys(keys),
             interrupted: RestoreMarker::read(home).map(|marker| marker.parts),
             files: self.existing_files(),
             config_file: manager.config_file.clone(),
             config: read_intact(CONFIG, &manager.config_file),
-            existing,
+            existing_paths,
             password_hashes: self.password_hashes(archive),
-            has_fast_hashes: manager.has_fast_password_hashes(),
+            has_fast_password_hashes: manager.has_fast_password_hashes(),
             confirmed_time: manager.confirmed_time().now(),
             ..HomeState::for_new_home(home)
         }
@@ -110,7 +113,7 @@ impl Recovery<'_> {
             let served = ServedCluster {
                 lineage: cluster.lineage(),
                 label: info.label,
-                objects: info.objects as u64,
+                object_count: info.objects as u64,
                 is_shared: cluster.is_shared(),
             };
             clusters.insert(info.name, ExistingCluster::Served(served));
@@ -125,8 +128,8 @@ impl Recovery<'_> {
     fn existing_records(&self) -> BTreeMap<AwsApi, ExistingRecords> {
         let mut records = BTreeMap::new();
         for api in AwsApi::ALL {
-            // Read the records first. For an API that isn't running, that is how the daemon detects
-            // corruption.
+            // Read the records before looking for an error. For an API that isn't running, only reading them
+            // detects and records corruption.
             let has_data = self.manager.has_api_data(api);
             if let Some(error) = self.manager.problem_of(&Part::Api(api)) {
                 records.insert(api, ExistingRecords::Unavailable(data_state(&error)));
@@ -148,14 +151,14 @@ impl Recovery<'_> {
     fn compare_keys(&self, archive_keys: &KeyRing) -> KeyComparison {
         let own = self.manager.keys();
         let merged = own.merged(archive_keys);
-        let is_fixed = own.source().is_external() && !own.is_same(archive_keys);
+        let has_conflict = own.source().is_external() && !own.is_same(archive_keys);
 
         KeyComparison {
-            fixed_source: if is_fixed { Some(own.source().to_string()) } else { None },
+            conflicting_source: if has_conflict { Some(own.source().to_string()) } else { None },
             are_keys_linked: are_keys_linked(self.manager.home(), &own),
             has_unknown_previous_keys: own.changed().is_none()
                 && merged.pairs().count() != own.pairs().count(),
-            has_other_first_key: merged.first_root().to_bytes() != own.first_root().to_bytes(),
+            merge_changes_first_key: merged.first_root().to_bytes() != own.first_root().to_bytes(),
         }
     }
 
@@ -179,6 +182,7 @@ impl Recovery<'_> {
 fn backed_up_cluster(cluster: &ArchivedCluster) -> Result<BackedUpCluster, ClusterError> {
     let name = cluster.layout.name.clone();
     let nodes: Vec<_> = cluster.layout.nodes.iter().map(|(node, _)| *node).collect();
+    // Validate the name and the nodes. Archives of formats 1 and 2 store neither.
     if !name.is_empty() {
         RestoreOptions::new(&name, nodes.clone()).check()?;
     }
@@ -189,9 +193,9 @@ fn backed_up_cluster(cluster: &ArchivedCluster) -> Result<BackedUpCluster, Clust
         nodes,
         next_node: cluster.layout.next_node,
         is_hidden: cluster.layout.is_hidden == Some(true),
-        objects: cluster.summary.objects,
+        object_count: cluster.summary.objects,
         label: cluster.label.clone(),
-        bytes: cluster.bytes,
+        size_bytes: cluster.bytes,
         password_hashes: cluster.password_hashes.clone(),
     })
 }
@@ -219,5 +223,5 @@ fn listed_files(read: impl Fn(ListedFile) -> Option<Blob>) -> BTreeMap<ListedFil
 }
 
 fn data_state(error: &UnavailableError) -> DataState {
-    if error.is_intact() { DataState::Intact(error.to_string()) } else { DataState::Corrupt }
+    if error.is_intact() { DataState::Intact { advice: error.to_string() } } else { DataState::Corrupt }
 }

@@ -19,7 +19,7 @@ use crate::manager::restore_marker::RestoreMarker;
 const CLIENT_CONFIG: &str = ListedFile::ClientConfig.name();
 
 impl Recovery<'_> {
-    /// Creates a backup of the installation that a user has requested.
+    /// Creates a backup of the installation at a user's request.
     pub(super) fn back_up_installation(&self) -> Result<BackupInfo, RecoveryError> {
         let manager = self.manager;
         let primary = manager.served(&manager.default_cluster());
@@ -35,19 +35,21 @@ impl Recovery<'_> {
     /// scheduled backup of one cluster, preferably the default cluster.
     pub(super) fn back_up_installation_if_due(&self, now: u64) -> Result<(), RecoveryError> {
         let backups = self.manager.backups();
-        let mut used = self.manager.services();
-        used.retain(|service| service.cluster().info().initialized);
+        let mut initialized = self.manager.services();
+        initialized.retain(|service| service.cluster().info().initialized);
 
-        // Skip an unused installation. A cluster of the CloudHSM API counts as a use even without HSMs, when
-        // it exists only in its backups.
-        if used.is_empty() && !backups.list(None).iter().any(|info| is_managed_cluster(&info.cluster)) {
+        // Skip an installation that isn't in use. It's also in use if it has a backup of a cluster of the
+        // CloudHSM API, because such a cluster exists only in its backups while it has no HSMs.
+        if initialized.is_empty() && !backups.list(None).iter().any(|info| is_managed_cluster(&info.cluster))
+        {
             return Ok(());
         }
 
-        // Never list the backup under a cluster of an AWS API, or the CloudHSM API would show the backup as
-        // its own.
+        // Choose the cluster under which the backup is listed. It must not belong to an AWS API, or the
+        // CloudHSM API would show the backup as its own.
         let default_name = self.manager.default_cluster();
-        let candidates = used.iter().filter(|service| AwsApi::of_cluster(service.cluster().name()).is_none());
+        let candidates =
+            initialized.iter().filter(|service| AwsApi::of_cluster(service.cluster().name()).is_none());
         let primary = candidates.min_by_key(|service| service.cluster().name() != default_name);
 
         let reason = match primary.and_then(|service| backups.reason_to_back_up(service.cluster(), now)) {
@@ -72,7 +74,8 @@ impl Recovery<'_> {
         primary: Option<&Arc<ClusterService>>,
         reason: BackupReason,
     ) -> Result<BackupInfo, RecoveryError> {
-        RestoreMarker::check(self.manager.home(), None)?;
+        RestoreMarker::check_any(self.manager.home())?;
+        // The backup records the paths of the files that the configuration names, such as certificates.
         let referenced = self.manager.configured.get().into_iter().flat_map(|configured| &configured.files);
         let referenced: Vec<_> = referenced.map(|path| path.display().to_string()).collect();
 
@@ -107,7 +110,8 @@ impl Recovery<'_> {
         }
     }
 
-    /// Collects the CAs and the files for a backup, and lists the parts that can't be read as missing.
+    /// Collects the CAs and the files for a backup. The clusters, CAs and files that can't be read are
+    /// recorded as missing.
     fn installation(&self) -> Installation {
         let unavailable = self.manager.clusters.problems().into_keys();
         let aws_address = self.manager.apis().and_then(|apis| apis.address());
@@ -129,8 +133,9 @@ impl Recovery<'_> {
         installation
     }
 
-    /// Adds the listed files that are usable. An incomplete file is added, but also counts as missing, so
-    /// that the last backup with the complete file doesn't expire.
+    /// Adds the configuration files, the saved passwords and the CA chain for HTTPS, if they are usable. An
+    /// incomplete file is added, but is also recorded as missing, so that the last backup with the complete
+    /// file doesn't expire.
     fn add_listed_files(&self, installation: &mut Installation) {
         let manager = self.manager;
         manager.add_files_to_inventory(&ListedFile::OF_USERS);
@@ -153,7 +158,7 @@ impl Recovery<'_> {
         }
     }
 
-    /// Adds the files of the twins that are stored in the home directory.
+    /// Adds the files of twins (clusters that imitate another device), if they are in the home directory.
     fn add_twins(&self, installation: &mut Installation) {
         let home = self.manager.home();
         // Only `client.toml` says which of the twins' files are in use.

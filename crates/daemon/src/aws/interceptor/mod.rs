@@ -1,7 +1,7 @@
 //! Applies fault plans to AWS calls, records the calls, and adds them to the console's timeline.
 //!
-//! An AWS call belongs to no cluster. It's handled by the cluster whose fault plan names the call's API. If
-//! no plan does, the call is counted with the calls of the default cluster.
+//! Fault plans, recordings and timelines belong to clusters, but an AWS call doesn't. The call is therefore
+//! assigned to the cluster whose fault plan names the call's API, or else to the default cluster.
 
 mod retries;
 
@@ -51,12 +51,13 @@ struct Decision {
     plan: Option<Arc<RunningPlan>>,
     outcome: Outcome,
     /// The attempt's number, counted from 1.
-    attempt: u32,
+    attempt_number: u32,
     /// When the attempt arrived, since 1970.
-    time: Duration,
+    arrival_time: Duration,
+    /// The names by which a fault plan can select the call's key, such as its ID, ARN and aliases.
     key_names: Vec<String>,
     /// The file to which AWS calls are recorded, if there is one.
-    file: Option<PathBuf>,
+    recording_file: Option<PathBuf>,
 }
 
 impl Interceptor for AwsInterceptor {
@@ -77,19 +78,20 @@ impl Interception for Attempt {
             return None;
         }
 
+        // Ending the plan cuts the delay short.
         Some(Delay { duration, canceled: Box::pin(plan.clone()?.ended()) })
     }
 
     fn finish(
         self: Box<Self>,
         call: &ApiCall<'_>,
-        perform: &mut dyn FnMut(Delivery) -> CallResult,
+        execute: &mut dyn FnMut(Delivery) -> CallResult,
     ) -> CallResult {
         let Self { interceptor, started, decision } = *self;
 
         let result = match &decision {
-            Some(Decision { plan: Some(plan), outcome, .. }) => apply_outcome(plan, outcome, call, perform),
-            _ => perform(Delivery::Sent),
+            Some(Decision { plan: Some(plan), outcome, .. }) => apply_outcome(plan, outcome, call, execute),
+            _ => execute(Delivery::Sent),
         };
 
         let fault_line = decision.as_ref().and_then(|decision| decision.outcome.line);
@@ -114,47 +116,52 @@ impl AwsInterceptor {
     /// a recording.
     fn evaluate(&self, call: &ApiCall<'_>) -> Option<Decision> {
         let recorder = &self.manager.shared_state().recorder;
-        let file = self.manager.aws_recording.read().clone();
-        if !recorder.is_watching() && file.is_none() {
+        let recording_file = self.manager.aws_recording.read().clone();
+        if !recorder.is_watching() && recording_file.is_none() {
             return None;
         }
 
         let cluster = self.cluster_for(call)?;
-        let time = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let arrival_time = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let plan = cluster.interceptor().plan.read().clone();
 
         // Looking up a key's names reads all aliases, so skip it unless a recording or a fault needs them.
         let mut faults = plan.iter().flat_map(|plan| &plan.evaluator.plan().faults);
-        let needs_names = file.is_some() || recorder.is_on() || faults.any(|fault| fault.when.key.is_some());
+        let needs_names =
+            recording_file.is_some() || recorder.is_on() || faults.any(|fault| fault.when.key.is_some());
         let key_names = if needs_names { call.resource_names() } else { Vec::new() };
 
-        let (outcome, attempt) = self.decide(&cluster, plan.as_ref(), call, &key_names);
-        Some(Decision { cluster, plan, outcome, attempt, time, key_names, file })
+        let (outcome, attempt_number) = self.decide(&cluster, plan.as_ref(), call, &key_names);
+        Some(Decision { cluster, plan, outcome, attempt_number, arrival_time, key_names, recording_file })
     }
 
-    /// Adds an attempt to the recordings, including one that has started while the call was running.
+    /// Adds an attempt to the recording file, and to the cluster's live recording. The live recording may
+    /// have started while the call was running.
     fn record(&self, call: &ApiCall<'_>, result: &CallResult, decision: Decision, started: Instant) {
-        let Decision { cluster, plan, outcome, attempt, time, mut key_names, file } = decision;
+        let Decision { cluster, plan, outcome, attempt_number, arrival_time, mut key_names, recording_file } =
+            decision;
         let recorder = &self.manager.shared_state().recorder;
-        if file.is_none() && !recorder.is_on() {
+        if recording_file.is_none() && !recorder.is_on() {
             return;
         }
 
+        // `other_key_names` leaves out ARNs, and the name that is already recorded as `key`.
         key_names.retain(|name| !name.starts_with("arn:") && call.resource.as_ref() != Some(name));
+        let other_key_names = if key_names.is_empty() { None } else { Some(key_names) };
+
         let mut line = json!({
-            "time": recorded_time(time.as_micros() as u64),
-            // The daemon doesn't know the caller's process and thread, but readers of recordings require
-            // both.
+            "time": recorded_time(arrival_time.as_micros() as u64),
+            // The caller's process and thread are unknown. Write 0, because the format requires both.
             "process": 0, "thread": 0,
             "arguments": arguments(call, result),
-            "function": function(call),
+            "function": function_name(call),
             "result": result_name(result),
             "duration_us": started.elapsed().as_micros() as u64,
             "nth": outcome.numbers.nth,
-            "attempt": attempt,
+            "attempt": attempt_number,
             "invocation": call.invocation_id(),
             "key": call.resource,
-            "other_key_names": Some(key_names).filter(|names| !names.is_empty()),
+            "other_key_names": other_key_names,
             "created": result.as_ref().ok().and_then(|response| created_resource(call, response)),
             "plan": plan.as_ref().map(|plan| &plan.source),
             "fault": outcome.line,
@@ -162,7 +169,7 @@ impl AwsInterceptor {
         line.as_object_mut().expect("it was written as an object").retain(|_, value| !value.is_null());
         let line = line.to_string();
 
-        if let Some(file) = file
+        if let Some(file) = recording_file
             && let Err(error) = trace_file::append(&file, line.clone())
         {
             tracing::warn!("an AWS call can't be recorded: {error}");
@@ -172,7 +179,7 @@ impl AwsInterceptor {
 
     /// Returns the cluster whose plan, recording and timeline handle a call, or `None` for a call to STS.
     fn cluster_for(&self, call: &ApiCall<'_>) -> Option<Arc<ClusterService>> {
-        let prefix = AwsService::of(&function(call))?.prefix;
+        let prefix = AwsService::of(&function_name(call))?.prefix;
         let planned = self.manager.services().into_iter().find(|cluster| plan_names_api(cluster, prefix));
         if planned.is_some() {
             return planned;
@@ -193,7 +200,7 @@ impl AwsInterceptor {
         key_names: &[String],
     ) -> (Outcome, u32) {
         let interceptor = cluster.interceptor();
-        let function = function(call);
+        let function = function_name(call);
         let is_ecdsa = call.signing_algorithm.as_ref().is_some_and(|name| name.starts_with("ECDSA"));
         let intercepted = InterceptedCall {
             mechanism: if is_ecdsa { Some(MechanismType(ck::CKM_ECDSA)) } else { None },
@@ -201,12 +208,13 @@ impl AwsInterceptor {
         };
 
         self.retries.decide(call, plan, |retry| {
-            let outcome = interceptor.with_evaluator(plan.map(Arc::as_ref), |judge, now| match retry {
-                Some((previous, attempt)) => judge.decide_retry(&intercepted, previous, attempt, now),
-                None => judge.decide(&intercepted, now),
+            let outcome = interceptor.with_evaluator(plan.map(Arc::as_ref), |evaluator, now| match retry {
+                Some((previous, attempt)) => evaluator.decide_retry(&intercepted, previous, attempt, now),
+                None => evaluator.decide(&intercepted, now),
             });
 
-            // Count a fault once for all attempts of a call. The plan counts its events itself.
+            // Count a fault only once per call, so skip a retry that meets the same fault again. Also skip
+            // faults that start an event, which are counted when the event starts.
             if let Some(fault) = plan.and_then(|plan| plan.fired(&outcome))
                 && fault.event().is_none()
                 && retry.is_none_or(|(previous, _)| previous.fault != outcome.fault)
@@ -223,7 +231,7 @@ impl AwsInterceptor {
         &self,
         call: &ApiCall<'_>,
         result: &CallResult,
-        fault: Option<usize>,
+        fault_line: Option<usize>,
         started: Instant,
     ) {
         if result.is_ok() && !self.manager.shared_state().is_measured() {
@@ -233,10 +241,10 @@ impl AwsInterceptor {
 
         let listed = ListedCall {
             aws_result: Some(result_name(result)),
-            fault,
+            fault: fault_line,
             key: call.resource.as_deref().map(abbreviate),
             message: result.as_ref().err().map(|exception| abbreviate(&exception.message)),
-            ..ListedCall::new(function(call), None)
+            ..ListedCall::new(function_name(call), None)
         };
 
         let timeline = &cluster.interceptor().timeline;
@@ -259,17 +267,17 @@ fn apply_outcome(
     plan: &RunningPlan,
     outcome: &Outcome,
     call: &ApiCall<'_>,
-    perform: &mut dyn FnMut(Delivery) -> CallResult,
+    execute: &mut dyn FnMut(Delivery) -> CallResult,
 ) -> CallResult {
     let Some(fault) = plan.fired(outcome) else {
-        return perform(Delivery::Sent);
+        return execute(Delivery::Sent);
     };
 
     let fail = |status, exception| {
         let failed = FailedCall {
             exception,
             caller: &call.caller.arn(),
-            function: &function(call),
+            function: &function_name(call),
             resource: &resource_arn(call),
         };
         Err(Exception::new(status, exception, fault.aws_message(&failed)))
@@ -279,16 +287,19 @@ fn apply_outcome(
         Verdict::Throw(exception) => return fail(exception.status, exception.name),
         Verdict::Busy => return fail(400, AWS_THROTTLING),
         Verdict::Drop(point) => {
+            // Execute the call, but discard its result, as if the response were lost on its way.
             if *point == DropPoint::After {
-                let _ = perform(Delivery::Lost);
+                let _ = execute(Delivery::Lost);
             }
             return fail(500, AWS_NO_REPLY);
         }
-        Verdict::Answer(answer) => return perform(Delivery::Unusual(*answer)),
+        Verdict::Answer(answer) => return execute(Delivery::Unusual(*answer)),
+        // The call proceeds even if the event turns out to be impossible.
         Verdict::Event(due) => _ = plan.start_event(due),
+        // A hang was part of the delay. `Fail` and `Forget` apply only to PKCS#11 calls.
         Verdict::Proceed | Verdict::Hang(_) | Verdict::Fail(_) | Verdict::Forget(_) => {}
     }
-    perform(Delivery::Sent)
+    execute(Delivery::Sent)
 }
 
 /// Returns a call's resource as AWS's error messages name it. A key is named by its ARN, even if the call
@@ -300,7 +311,7 @@ fn resource_arn(call: &ApiCall<'_>) -> String {
 }
 
 /// Returns the name that fault plans use for a call's operation, such as `kms:Sign`.
-fn function(call: &ApiCall<'_>) -> String {
+fn function_name(call: &ApiCall<'_>) -> String {
     format!("{}:{}", call.api.scope, call.operation.name)
 }
 
@@ -315,6 +326,7 @@ fn arguments(call: &ApiCall<'_>, result: &CallResult) -> Value {
         arguments["SigningAlgorithm"] = algorithm.as_str().into();
     }
 
+    // For a paginated operation, record the number of items, which are in the response's first array.
     if call.operation.page_size().is_some()
         && let Ok(response) = result
         && let Ok(Value::Object(page)) = serde_json::from_slice(response)

@@ -13,8 +13,8 @@ use strongroom_model::AWS_THROTTLING;
 
 /// The maximum number of recent calls whose outcomes are kept.
 const MAX_CALLS: usize = 1024;
-/// The SDKs that don't number their attempts. Each entry has a part of the SDK's user agent, and the
-/// exceptions with status 400 that the SDK retries in addition to throttling.
+/// The SDKs that don't send an attempt number in the header `amz-sdk-request`. Each entry has a substring of
+/// the SDK's user agent, and the exceptions with status 400 that the SDK retries in addition to throttling.
 const UNNUMBERED_SDKS: [(&str, &[&str]); 3] = [
     ("aws-sdk-go/1.", &["ExpiredTokenException"]),
     ("aws-sdk-nodejs/2.", &["ExpiredTokenException"]),
@@ -63,7 +63,8 @@ impl Retries {
         }
 
         let outcome = decide(None);
-        // A rate limit applies to each attempt separately, so a throttled call isn't kept.
+        // Don't keep a throttled call. A rate limit applies to each attempt separately, so the retry must be
+        // evaluated like a new call.
         if outcome.verdict != Verdict::Busy {
             calls.truncate(MAX_CALLS - 1);
             calls.push_front(RecentCall { fingerprint, plan, outcome: outcome.clone(), attempts: 1 });
@@ -75,9 +76,11 @@ impl Retries {
 impl RecentCall {
     /// Returns whether `call`, which has the same fingerprint, is a retry rather than a new call.
     fn is_retried_by(&self, call: &ApiCall<'_>) -> bool {
-        let Some(retried) = exceptions_retried_without_number(call) else { return call.is_retry() };
+        let Some(retried) = retried_exceptions_of_unnumbered_sdk(call) else { return call.is_retry() };
 
-        // The attempt has no number, so assume a retry if the SDK would retry the previous outcome.
+        // The attempt has no number, so assume a retry if the SDK would retry the previous outcome. Without
+        // an invocation ID, an identical new call has the same fingerprint, so assume that the SDK has given
+        // up after its default number of attempts.
         let has_attempts_left = call.invocation_id().is_some() || self.attempts < DEFAULT_ATTEMPTS;
         match self.outcome.verdict {
             Verdict::Throw(AwsException { name, status }) => {
@@ -89,8 +92,8 @@ impl RecentCall {
     }
 }
 
-/// If a call comes from an SDK that doesn't number its attempts, returns that SDK's retried exceptions.
-fn exceptions_retried_without_number(call: &ApiCall<'_>) -> Option<&'static [&'static str]> {
+/// If a call comes from one of the [`UNNUMBERED_SDKS`], returns the exceptions that this SDK retries.
+fn retried_exceptions_of_unnumbered_sdk(call: &ApiCall<'_>) -> Option<&'static [&'static str]> {
     let headers = call.request.headers;
     if headers.contains_key("amz-sdk-request") {
         return None;

@@ -1,6 +1,8 @@
 //! The certificate authorities (CAs) in the home directory. Two are the roots of the emulated hardware. The
-//! third acts as the customer's CA, and also certifies the AWS APIs for HTTPS. Each CA is created on first
-//! use.
+//! third acts as the customer's CA, and also certifies the AWS APIs for HTTPS.
+//!
+//! Each CA is created on first use, and is then listed in the inventory of files that must exist. A listed CA
+//! whose key file is missing or can't be decrypted is *lost*.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,6 +21,8 @@ use crate::manager::ClusterManager;
 
 const KINDS: [AuthorityKind; 3] =
     [AuthorityKind::Customer, AuthorityKind::AwsRoot, AuthorityKind::ManufacturerRoot];
+/// The permission bits that a key file must not have: any access by the group or by others.
+const FORBIDDEN_MODE_BITS: u32 = 0o077;
 
 /// The CAs of a home directory. Each has a certificate file for users to install, and beside it a key file
 /// that is encrypted under the root key.
@@ -29,8 +33,9 @@ pub(crate) struct Authorities {
 }
 
 struct LoadedAuthorities {
-    /// The keys for the key files, derived from the current root key and then from the previous ones.
-    sealing: Vec<SealingKey>,
+    /// The keys that encrypt the key files. The first is derived from the current root key, and the others
+    /// from previous root keys.
+    sealing_keys: Vec<SealingKey>,
     customer: Option<Arc<Authority>>,
     hardware: Option<Arc<HardwareRoots>>,
 }
@@ -38,6 +43,7 @@ struct LoadedAuthorities {
 /// Why an authority can't be used.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
+    /// A CA can't be generated or encoded, or its decrypted key file can't be parsed.
     #[error("{}: {}", path.display(), error.message)]
     NotCreated { path: PathBuf, error: strongroom_model::Error },
     /// The key file is missing or corrupt, or another root key has encrypted it.
@@ -52,33 +58,35 @@ pub enum AuthorityError {
 }
 
 impl Authorities {
-    pub(crate) fn new(home: &Home, inventory: &Arc<InventoryFile>, roots: &[&SealingKey]) -> Self {
+    pub(crate) fn new(home: &Home, inventory: &Arc<InventoryFile>, root_keys: &[&SealingKey]) -> Self {
         Self {
             home: home.clone(),
             inventory: Arc::clone(inventory),
-            loaded: Mutex::new(LoadedAuthorities::new(roots)),
+            loaded: Mutex::new(LoadedAuthorities::new(root_keys)),
         }
     }
 
-    /// Switches to other root keys. Key files are sealed with the first key, and can be opened with any of
-    /// them.
-    pub(crate) fn switch_root_keys(&self, roots: &[&SealingKey]) {
-        *self.loaded.lock() = LoadedAuthorities::new(roots);
+    /// Switches to other root keys, and drops the cached CAs. Key files are sealed with the first key, and
+    /// can be opened with any of the keys.
+    pub(crate) fn switch_root_keys(&self, root_keys: &[&SealingKey]) {
+        *self.loaded.lock() = LoadedAuthorities::new(root_keys);
     }
 
-    /// Returns the CA that certifies the clusters that no customer initializes.
+    /// Returns the CA that stands in for the customer's CA. It certifies each cluster for which the user
+    /// brings no CA.
     pub(crate) fn customer(&self) -> Result<Arc<Authority>, AuthorityError> {
         let mut loaded = self.loaded.lock();
         if let Some(customer) = &loaded.customer {
             return Ok(Arc::clone(customer));
         }
 
-        let customer = Arc::new(self.load(AuthorityKind::Customer, &loaded.sealing)?);
+        let customer = Arc::new(self.load_or_create(AuthorityKind::Customer, &loaded.sealing_keys)?);
         loaded.customer = Some(Arc::clone(&customer));
         Ok(customer)
     }
 
-    /// Returns the hardware roots for clusters that a customer initializes.
+    /// Returns the root CAs of the emulated hardware, which are needed for clusters that the customer's own
+    /// CA certifies.
     pub(crate) fn hardware(&self) -> Result<Arc<HardwareRoots>, AuthorityError> {
         let mut loaded = self.loaded.lock();
         if let Some(hardware) = &loaded.hardware {
@@ -86,8 +94,8 @@ impl Authorities {
         }
 
         let hardware = Arc::new(HardwareRoots {
-            aws: self.load(AuthorityKind::AwsRoot, &loaded.sealing)?,
-            manufacturer: self.load(AuthorityKind::ManufacturerRoot, &loaded.sealing)?,
+            aws: self.load_or_create(AuthorityKind::AwsRoot, &loaded.sealing_keys)?,
+            manufacturer: self.load_or_create(AuthorityKind::ManufacturerRoot, &loaded.sealing_keys)?,
         });
         loaded.hardware = Some(Arc::clone(&hardware));
         Ok(hardware)
@@ -98,21 +106,21 @@ impl Authorities {
         let loaded = self.loaded.lock();
         KINDS
             .into_iter()
-            .filter_map(|kind| Some((file_stem(kind), self.read(kind, &loaded.sealing).transpose()?)))
+            .filter_map(|kind| Some((file_stem(kind), self.read(kind, &loaded.sealing_keys).transpose()?)))
             .collect()
     }
 
-    /// Returns the first error of a key file that is unusable without being lost, for example because of its
-    /// permissions.
+    /// Returns the error of the first key file that is unusable without being lost, for example because of
+    /// its permissions. Lost files are reported separately.
     pub(crate) fn first_error(&self) -> Option<AuthorityError> {
         let mut errors = self.export().into_iter().filter_map(|(_, content)| content.err());
         errors.find(|error| !matches!(error, AuthorityError::NotOpened { .. }))
     }
 
-    /// Returns whether a listed key file is missing or can't be decrypted.
+    /// Returns whether `file` is the key file of a CA that is lost.
     pub(in crate::manager) fn is_lost(&self, file: ListedFile) -> bool {
         let Some(kind) = KINDS.into_iter().find(|kind| listed_file(*kind) == file) else { return false };
-        matches!(self.read(kind, &self.loaded.lock().sealing), Err(AuthorityError::NotOpened { .. }))
+        matches!(self.read(kind, &self.loaded.lock().sealing_keys), Err(AuthorityError::NotOpened { .. }))
     }
 
     /// Reseals the key files under the current root key, and rewrites certificate files that were changed or
@@ -120,7 +128,7 @@ impl Authorities {
     pub(crate) fn repair(&self) {
         let loaded = self.loaded.lock();
         for kind in KINDS.into_iter().filter(|kind| self.key_file(*kind).exists()) {
-            if let Err(error) = self.load(kind, &loaded.sealing) {
+            if let Err(error) = self.load_or_create(kind, &loaded.sealing_keys) {
                 tracing::warn!("{error}");
             }
         }
@@ -141,8 +149,8 @@ impl Authorities {
             let Some(content) = authorities.get(&listed_file(kind)) else { continue };
             let path = self.key_file(kind);
             move_away(path.clone()).map_err(|error| HomeError::io("move", &path, error))?;
-            self.seal(kind, content, &loaded.sealing)?;
-            self.load(kind, &loaded.sealing)?;
+            self.seal(kind, content, &loaded.sealing_keys)?;
+            self.load_or_create(kind, &loaded.sealing_keys)?;
         }
         Ok(())
     }
@@ -151,13 +159,22 @@ impl Authorities {
         listed_file(kind).path(&self.home)
     }
 
-    fn seal(&self, kind: AuthorityKind, content: &[u8], sealing: &[SealingKey]) -> Result<(), HomeError> {
-        write(&self.key_file(kind), &sealing[0].seal(file_stem(kind).as_bytes(), content), files::PRIVATE)
+    fn seal(
+        &self,
+        kind: AuthorityKind,
+        content: &[u8],
+        sealing_keys: &[SealingKey],
+    ) -> Result<(), HomeError> {
+        write(
+            &self.key_file(kind),
+            &sealing_keys[0].seal(file_stem(kind).as_bytes(), content),
+            files::PRIVATE,
+        )
     }
 
     /// Decrypts a CA's key file, and reseals the file if a previous root key has sealed it. Returns `None` if
     /// the CA was never created.
-    fn read(&self, kind: AuthorityKind, sealing: &[SealingKey]) -> Result<Option<Blob>, AuthorityError> {
+    fn read(&self, kind: AuthorityKind, sealing_keys: &[SealingKey]) -> Result<Option<Blob>, AuthorityError> {
         let path = self.key_file(kind);
         let sealed = match fs::read(&path) {
             Ok(sealed) => sealed,
@@ -171,33 +188,39 @@ impl Authorities {
             }
             Err(_) => return Ok(None),
         };
-        check_private(&path, 0o077, files::PRIVATE)?;
+        check_private(&path, FORBIDDEN_MODE_BITS, files::PRIVATE)?;
 
-        let mut keys = sealing.iter().enumerate();
+        let mut keys = sealing_keys.iter().enumerate();
         let opened =
             keys.find_map(|(index, key)| Some((index, key.open(file_stem(kind).as_bytes(), &sealed).ok()?)));
         let (key_index, content) = opened.ok_or(AuthorityError::NotOpened { path })?;
 
-        if key_index > 0 {
-            self.seal(kind, &content, sealing)?;
+        let is_sealed_with_previous_key = key_index > 0;
+        if is_sealed_with_previous_key {
+            self.seal(kind, &content, sealing_keys)?;
         }
         Ok(Some(content))
     }
 
-    /// Reads a CA, or creates it if it has never existed.
-    fn load(&self, kind: AuthorityKind, sealing: &[SealingKey]) -> Result<Authority, AuthorityError> {
+    /// Reads a CA, or creates it if it has never existed. Also lists the CA in the inventory, and writes its
+    /// certificate file.
+    fn load_or_create(
+        &self,
+        kind: AuthorityKind,
+        sealing_keys: &[SealingKey],
+    ) -> Result<Authority, AuthorityError> {
         let not_created = |error| AuthorityError::NotCreated { path: self.key_file(kind), error };
-        let authority = match self.read(kind, sealing)? {
+        let authority = match self.read(kind, sealing_keys)? {
             Some(content) => Authority::from_bytes(&content).map_err(not_created)?,
             None => {
                 let authority = Authority::generate(kind, SystemClock.now()).map_err(not_created)?;
-                self.seal(kind, &authority.to_bytes().map_err(not_created)?, sealing)?;
+                self.seal(kind, &authority.to_bytes().map_err(not_created)?, sealing_keys)?;
                 authority
             }
         };
         self.inventory.change(|inventory| inventory.files.insert(listed_file(kind)));
 
-        // A user may have moved or changed the certificate file.
+        // Compare the certificate file even for an existing CA, because a user may have moved or changed it.
         let path = self.home.authorities().join(format!("{}.crt", file_stem(kind)));
         let text = authority.certificate().to_pem();
         if fs::read_to_string(&path).ok().as_ref() != Some(&text) {
@@ -215,16 +238,17 @@ impl ClusterManager {
     /// impersonate the APIs. The APIs' certificate could be used to impersonate a cluster, so its private key
     /// must never leave the daemon's memory.
     pub(crate) fn https_authority(&self) -> Result<Arc<Authority>, AuthorityError> {
-        // The CA may have to be created, and must not be sealed under a wrong root key.
+        // Check the root key first. The next call may create the CA, which must not be sealed under a wrong
+        // key.
         self.check_root_key()?;
         self.authorities.customer()
     }
 }
 
 impl LoadedAuthorities {
-    fn new(roots: &[&SealingKey]) -> Self {
+    fn new(root_keys: &[&SealingKey]) -> Self {
         Self {
-            sealing: roots.iter().map(|root| root.derive("authorities")).collect(),
+            sealing_keys: root_keys.iter().map(|root| root.derive("authorities")).collect(),
             customer: None,
             hardware: None,
         }
@@ -235,7 +259,8 @@ fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), HomeError> {
     files::replace(path, content, mode).map_err(|error| HomeError::io("write", path, error))
 }
 
-/// Returns the name of a CA's files, without the extension.
+/// Returns the name of a CA's files, without the extension. The name is also authenticated along with the
+/// sealed key.
 fn file_stem(kind: AuthorityKind) -> &'static str {
     listed_file(kind).authority().expect("the file is that of a CA")
 }

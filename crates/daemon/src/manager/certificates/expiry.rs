@@ -23,15 +23,22 @@ pub(crate) struct Expiry {
 /// What a certificate is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CertificateKind {
+    /// The certificate that a cluster's nodes present to clients.
     Cluster,
+    /// The CA that has signed a cluster's certificate.
     CustomerAuthority,
+    /// A CA whose client certificates a cluster accepts.
     TrustAnchor,
+    /// The daemon's client certificate for etcd.
     EtcdClient,
+    /// The server certificate of the external key store (XKS) proxy.
     XksProxy,
+    /// A CA in the Private CA API.
     PrivateCa,
 }
 
-/// The certificates that the daemon's own services have read from files.
+/// The certificates that the daemon's own services have read from files. A cell contains `None` if the
+/// service has no certificate, or its file can't be parsed.
 #[derive(Default)]
 pub(crate) struct ServiceCertificates {
     etcd: OnceLock<Option<Expiry>>,
@@ -65,15 +72,17 @@ pub(crate) fn cluster_expiries(cluster: &Cluster) -> Vec<Expiry> {
 }
 
 impl Expiry {
-    /// Reads a certificate chain from a file, and returns the certificate that expires first. Call this when
-    /// the service reads the file, because the service doesn't notice later changes to the file.
+    /// Reads a certificate chain from a file, and returns the validity period that ends first.
+    ///
+    /// Call this at the time when the service reads the file. The service keeps using that certificate even
+    /// if the file changes later.
     pub(crate) fn from_file(kind: CertificateKind, file: &Path) -> Option<Self> {
         let chain = strongroom_tls::certificates(file).ok()?;
-        let first = chain
+        let first_to_expire = chain
             .iter()
             .filter_map(|der| Certificate::from_der(der).ok())
             .min_by_key(Certificate::not_after)?;
-        Some(Self::new(kind, String::new(), &first))
+        Some(Self::new(kind, String::new(), &first_to_expire))
     }
 
     fn new(kind: CertificateKind, id: String, certificate: &Certificate) -> Self {

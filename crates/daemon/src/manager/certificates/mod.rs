@@ -1,5 +1,8 @@
-//! Reads, installs and renews the certificates of clusters. The submodules have the home directory's
-//! certificate authorities, and the expiry dates of all certificates.
+//! Reads, installs and renews the certificates of clusters. The submodules manage the home directory's
+//! certificate authorities (CAs), and collect the expiry dates of all certificates.
+//!
+//! A cluster is certified either by the home directory's CA, or by the customer's own CA, which signs the
+//! cluster's certificate signing request (CSR). Installing that first certificate *initializes* the cluster.
 
 pub(crate) mod authorities;
 pub(crate) mod expiry;
@@ -17,7 +20,8 @@ use crate::manager::{ClusterManager, ManagerError};
 
 impl ClusterManager {
     /// Returns a cluster's certificates. Until the customer initializes the cluster, the result includes the
-    /// hardware roots. Afterward, it includes a signing request for the cluster's next certificate.
+    /// hardware roots. Afterward, it includes the CSR for the cluster's next certificate. A cluster that the
+    /// home directory's CA certifies has neither.
     ///
     /// # Errors
     ///
@@ -26,7 +30,8 @@ impl ClusterManager {
         let service = self.clusters.get(cluster)?;
         let certificates =
             service.certificates().ok_or_else(|| ManagerError::NoCertificates(cluster.to_owned()))?;
-        if certificates.csr.is_none() {
+        let awaits_initialization = certificates.csr.is_some();
+        if !awaits_initialization {
             return Ok(ClusterCertificates { csr: service.cluster().renewal_request()?, ..certificates });
         }
 
@@ -74,8 +79,8 @@ impl ClusterManager {
         self.certificates(cluster)
     }
 
-    /// Renews a cluster's certificate. If only the customer can sign the certificate, prepares the signing
-    /// request instead.
+    /// Renews a cluster's certificate. If only the customer can sign the certificate, returns the CSR
+    /// instead, after preparing a new key if `renewal` requests one.
     pub(crate) fn renew_certificate(
         &self,
         cluster: &str,
@@ -85,7 +90,8 @@ impl ClusterManager {
         let is_signed_by_daemon = self.certificates(cluster)?.csr.is_none();
 
         if is_signed_by_daemon {
-            // A user who moves the CA's files away and then requests a new CA has given up the previous CA.
+            // If the user has moved the CA's files away and requests a new CA, the loss is deliberate. Remove
+            // the CA from the inventory of files that must exist, so that a new CA can be created.
             if renewal.new_ca && !paths_of(ListedFile::CustomerCa, &self.home).any(|path| path.exists()) {
                 self.inventory().change(|inventory| inventory.files.remove(&ListedFile::CustomerCa));
             }
@@ -99,7 +105,8 @@ impl ClusterManager {
         self.certificates(cluster)
     }
 
-    /// Renews the certificates from the home directory's CA that expire within a year, and logs failures.
+    /// Renews each certificate that the home directory's CA has signed and that expires within a year.
+    /// Failures are logged.
     ///
     /// `now` is in seconds since 1970. It must not be ahead of the clients' clocks, or clients would reject
     /// the new certificates as not yet valid.
@@ -128,7 +135,7 @@ impl ClusterManager {
         &self.service_certificates
     }
 
-    /// Returns the validity periods of the certificates for etcd and the XKS proxy.
+    /// Returns the validity periods of the certificates for etcd and the external key store (XKS) proxy.
     pub(crate) fn service_expiries(&self) -> Vec<Expiry> {
         self.service_certificates.expiries()
     }

@@ -18,13 +18,18 @@ pub(crate) struct DiskSpace {
 /// A store whose commits fail while the disk is simulated to be full.
 struct LimitedStore {
     store: Arc<dyn Store>,
+    /// The store's path, for the error.
     dir: PathBuf,
     disk_space: Arc<DiskSpace>,
 }
 
 impl DiskSpace {
     /// Wraps the store at `path`, so that its commits fail while the disk is simulated to be full.
-    pub(in crate::manager) fn limit(self: &Arc<Self>, store: Arc<dyn Store>, path: &Path) -> Arc<dyn Store> {
+    pub(in crate::manager) fn wrap_store(
+        self: &Arc<Self>,
+        store: Arc<dyn Store>,
+        path: &Path,
+    ) -> Arc<dyn Store> {
         Arc::new(LimitedStore { store, dir: path.to_owned(), disk_space: Arc::clone(self) })
     }
 }

@@ -1,4 +1,9 @@
 //! Loads and clears fault plans, applies their events, and limits the capacity of nodes.
+//!
+//! A fault plan lists faults, and the calls that they hit. An *event* is a fault that changes the cluster for
+//! a while, such as a stopped node. A cluster has at most one active plan. A *nested* plan suspends the
+//! active plan until the nested plan is cleared. A *confined* plan comes from a remote client that may affect
+//! only its own cluster (see [`FaultScope`]).
 
 use std::path::Path;
 use std::sync::Arc;
@@ -22,9 +27,9 @@ use crate::cluster::{ClusterService, ServiceError, fault_command};
 use crate::manager::{ClusterManager, ManagerError};
 
 /// The maximum number of plans that can be suspended by nested plans.
-const MAX_NESTED: usize = 32;
+const MAX_SUSPENDED_PLANS: usize = 32;
 
-/// Why a plan can't be loaded, or its effects can't be shown.
+/// Why a request for a fault plan, or for another feature that is only for tests, has failed.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
     #[error(
@@ -36,7 +41,7 @@ pub enum PlanError {
     Invalid(InvalidPlan),
     #[error("can't start a thread for the plan: {0}")]
     NoThread(io::Error),
-    #[error("{MAX_NESTED} plans are nested already: run `strongroom fault clear`")]
+    #[error("{MAX_SUSPENDED_PLANS} plans are nested already: run `strongroom fault clear`")]
     TooDeep,
     #[error("remote clients can nest plans only after `up --daemon-wide-faults`: leave --nested out")]
     RemoteNesting,
@@ -65,7 +70,7 @@ enum EventError {
     #[error("cluster {cluster} has no backup")]
     NoBackup { cluster: String },
     #[error(transparent)]
-    Image(#[from] FileError),
+    Archive(#[from] FileError),
     #[error(transparent)]
     Node(#[from] ServiceError),
 }
@@ -82,7 +87,8 @@ impl ClusterManager {
             FaultPlanCommand::Load { source, text } => self.load_plan(cluster, source, &text, scope)?,
             FaultPlanCommand::Status => self.plan_status(cluster)?,
             FaultPlanCommand::Clear => self.clear_plan(cluster)?,
-            // A confined client can't nest plans, because `protect_new_cluster` checks only its last plan.
+            // A confined client can't nest plans. When a new cluster starts, `end_plans_that_affect` checks
+            // only the client's last plan, and would miss a suspended one.
             FaultPlanCommand::LoadNested { .. } | FaultPlanCommand::ClearNested
                 if scope == FaultScope::Cluster =>
             {
@@ -107,13 +113,15 @@ impl ClusterManager {
         let service = self.service(cluster)?;
 
         let manager = Arc::downgrade(self);
-        let allowed = Arc::downgrade(&service);
+        let allowed_service = Arc::downgrade(&service);
         let name = cluster.to_owned();
         let handler: Arc<Handler> = Arc::new(move |request| {
             // Compare the pointers, so that a later cluster with the same name doesn't inherit the
             // permission.
             if let Some(manager) = manager.upgrade()
-                && manager.service(&name).is_ok_and(|service| Arc::as_ptr(&service) == allowed.as_ptr())
+                && manager
+                    .service(&name)
+                    .is_ok_and(|service| Arc::as_ptr(&service) == allowed_service.as_ptr())
             {
                 return Ok(manager.handle_remote_request(&name, request, scope)?);
             }
@@ -140,11 +148,12 @@ impl ClusterManager {
         }
     }
 
-    /// Loads a fault plan for a cluster, replacing the active plan.
+    /// Loads a fault plan for a cluster, replacing the active plan. `source` says where the plan's `text`
+    /// comes from, such as a file name.
     ///
     /// # Errors
     ///
-    /// [`ManagerError`] with the position of the first mistake. The active plan stays in that case.
+    /// [`ManagerError`] with the position of the first mistake. The active plan is unchanged in that case.
     pub(crate) fn load_plan(
         self: &Arc<Self>,
         cluster: &str,
@@ -152,20 +161,20 @@ impl ClusterManager {
         text: &[u8],
         scope: FaultScope,
     ) -> Result<FaultPlanStatus, ManagerError> {
-        let plan = self.check_plan(cluster, text)?;
+        let plan = self.parse_and_check_plan(cluster, text)?;
         let service = self.service(cluster)?;
         if scope == FaultScope::Cluster {
             plan.check_confined(self.neighbors_of(cluster)).map_err(PlanError::Invalid)?;
-            // Clear the suspended plans too, so that no plan of a remote client stays where nothing checks
-            // it.
+            // Clear the suspended plans too. Only the last confined plan is checked when a new cluster
+            // starts, so no earlier one may remain.
             self.clear_plan(cluster)?;
         }
 
         self.end_plan(&service);
         // Write the audit record before the plan starts, because the plan may fill the log's disk
         // immediately.
-        let loaded = format!("A fault plan from {} was loaded", strongroom_text::abbreviate(&source));
-        self.audit(cluster, &OwnerAction::InjectFault(loaded));
+        let message = format!("A fault plan from {} was loaded", strongroom_text::abbreviate(&source));
+        self.audit(cluster, &OwnerAction::InjectFault(message));
 
         let text = strongroom_text::decode(text).map(|text| text.to_string()).unwrap_or_default();
         let running = self.start_plan(&service, plan, source, text).map_err(PlanError::NoThread)?;
@@ -177,7 +186,7 @@ impl ClusterManager {
             *service.confined_plan.lock() = Arc::downgrade(&running);
         }
 
-        // Another request may have loaded a plan in the meantime.
+        // If another request has loaded a plan in the meantime, that plan must be ended.
         let replaced = service.interceptor().plan.write().replace(running);
         if let Some(replaced) = replaced {
             self.retire_plan(&service, &replaced);
@@ -189,7 +198,7 @@ impl ClusterManager {
         Ok(service.plan_status())
     }
 
-    /// Starts a plan, whose events are then applied to the cluster when they are scheduled to start or end.
+    /// Starts a plan. From then on, the plan applies each of its events to the cluster, and ends it on time.
     fn start_plan(
         self: &Arc<Self>,
         service: &Arc<ClusterService>,
@@ -200,16 +209,16 @@ impl ClusterManager {
         let manager = Arc::downgrade(self);
         let service = Arc::downgrade(service);
 
-        let on_event = Box::new(move |plan: &RunningPlan, due: &DueEvent, starts| {
+        let on_event = Box::new(move |plan: &RunningPlan, due: &DueEvent, is_start| {
             // There is nothing to do if the daemon or the cluster is shutting down.
             let Some(manager) = manager.upgrade() else { return Ok(()) };
             let Some(service) = service.upgrade() else { return Ok(()) };
 
-            let cause = if starts { plan.cause_of(due) } else { "The plan's fault has ended".to_owned() };
+            let cause = if is_start { plan.cause_of(due) } else { "The plan's fault has ended".to_owned() };
             manager
-                .apply_event(&service, &due.event, starts, &cause)
+                .apply_event(&service, &due.event, is_start, &cause)
                 .map_err(|error| ImpossibleEvent { reason: error.to_string() })?;
-            if starts {
+            if is_start {
                 service.interceptor().record_fired(plan.fault_of(due));
             }
             Ok(())
@@ -227,7 +236,7 @@ impl ClusterManager {
         let service = self.service(cluster)?;
         {
             let mut suspended = service.interceptor().suspended_plans.lock();
-            if suspended.len() >= MAX_NESTED {
+            if suspended.len() >= MAX_SUSPENDED_PLANS {
                 return Err(PlanError::TooDeep.into());
             }
             suspended.push(service.interceptor().plan.write().take());
@@ -248,11 +257,12 @@ impl ClusterManager {
         Ok(service.plan_status())
     }
 
-    /// Reactivates the most recently suspended plan. Returns false if no plan is suspended.
+    /// Undoes the most recent suspension, which reactivates the plan that was active then, if there was one.
+    /// Returns false if nothing is suspended.
     fn resume_plan(&self, service: &ClusterService) -> bool {
         let Some(plan) = service.interceptor().suspended_plans.lock().pop() else { return false };
 
-        // Another request may have loaded a plan in the meantime.
+        // If another request has loaded a plan in the meantime, that plan must be ended.
         let replaced = std::mem::replace(&mut *service.interceptor().plan.write(), plan);
         if let Some(replaced) = replaced {
             self.retire_plan(service, &replaced);
@@ -262,9 +272,9 @@ impl ClusterManager {
         true
     }
 
-    /// Ends each confined plan of a remote client that would affect the cluster `name`, which is about to be
-    /// served.
-    pub(in crate::manager) fn protect_new_cluster(&self, name: &str) {
+    /// Ends each confined plan that would affect the cluster `name`, which is about to be served. Such a plan
+    /// was accepted only because that cluster wasn't served yet.
+    pub(in crate::manager) fn end_plans_that_affect(&self, name: &str) {
         for service in self.services() {
             let cluster = service.cluster().name();
             let Some(plan) = service.confined_plan.lock().upgrade() else { continue };
@@ -275,37 +285,37 @@ impl ClusterManager {
                 tracing::warn!(
                     "the remote fault plan of cluster {cluster} ends, because it would affect cluster {name}"
                 );
-                // Clearing fails only if the cluster is gone, and its plan with it.
+                // Ignore an error. Clearing fails only if the cluster is gone, and then its plan is gone too.
                 let _ = self.clear_plan(cluster);
             }
         }
     }
 
-    /// Returns what else runs in this daemon that the faults of `cluster` could affect.
+    /// Returns which other clusters and services of this daemon the faults of `cluster` could affect.
     fn neighbors_of(&self, cluster: &str) -> Neighbors {
         let services = self.services();
         let mut names = services.iter().map(|service| service.cluster().name());
-        let apis = self.apis().is_some_and(|apis| apis.address().is_some());
+        let serves_apis = self.apis().is_some_and(|apis| apis.address().is_some());
         Neighbors {
             clusters: names.any(|name| name != cluster && !is_service_cluster(name)),
-            apis,
-            apis_share_clock: apis && cluster == self.default_cluster(),
+            apis: serves_apis,
+            apis_share_clock: serves_apis && cluster == self.default_cluster(),
         }
     }
 
     /// Parses a plan, and checks that the cluster has the nodes, the backup and the disk that the plan needs.
-    pub(crate) fn check_plan(&self, cluster: &str, text: &[u8]) -> Result<Plan, ManagerError> {
+    pub(crate) fn parse_and_check_plan(&self, cluster: &str, text: &[u8]) -> Result<Plan, ManagerError> {
         self.check_allows_plans()?;
         let plan = Plan::parse(text).map_err(PlanError::Invalid)?;
 
         let service = self.service(cluster)?;
-        let inventory = ClusterResources {
+        let resources = ClusterResources {
             cluster: cluster.to_owned(),
             nodes: service.node_ids(),
             has_backup: self.newest_archive(cluster).is_some(),
             uses_disk: !service.cluster().is_shared(),
         };
-        plan.check(&inventory).map_err(PlanError::Invalid)?;
+        plan.check(&resources).map_err(PlanError::Invalid)?;
         Ok(plan)
     }
 
@@ -333,7 +343,7 @@ impl ClusterManager {
         Ok(service.plan_status())
     }
 
-    /// Ends the active plan, and leaves the suspended plans alone.
+    /// Ends the active plan, and resets the call numbers. The suspended plans are unaffected.
     fn end_plan(&self, service: &ClusterService) {
         let cluster = service.cluster().name();
         let ended = service.interceptor().plan.write().take();
@@ -354,7 +364,7 @@ impl ClusterManager {
         self.unfired.lock().add(service.cluster().name(), status);
     }
 
-    /// Records the faults that never fired in the plans of a cluster that is being deleted.
+    /// Records the faults that never fired in a cluster's plans. Call this when the cluster is being deleted.
     pub(in crate::manager) fn record_unfired_faults(&self, service: &ClusterService) {
         for plan in service.suspended_plans().into_iter().chain([service.plan_status()]) {
             self.unfired.lock().add(service.cluster().name(), plan);
@@ -390,8 +400,8 @@ impl ClusterManager {
         Ok(service.status())
     }
 
-    /// Publishes the active plans, so that modules know which calls to notify the daemon of, and turns the
-    /// nodes' interception of requests on or off as needed.
+    /// Publishes the active plans, from which the PKCS#11 modules learn which calls to notify the daemon of.
+    /// Also turns the nodes' interception of requests on or off as needed.
     pub(crate) fn watch_requests(&self) {
         self.shared_state().recorder.publish_plans(|| {
             self.services().iter().filter_map(|service| service.interceptor().plan.read().clone()).collect()
@@ -402,36 +412,39 @@ impl ClusterManager {
         }
     }
 
-    /// Starts or ends the effect of an event.
+    /// Starts the effect of an event if `is_start` is true, and otherwise ends it.
     fn apply_event(
         &self,
         service: &ClusterService,
         event: &Event,
-        starts: bool,
+        is_start: bool,
         cause: &str,
     ) -> Result<(), EventError> {
         match event {
-            Event::Stop(nodes) if starts => inject(service, nodes, Fault::Stop, cause)?,
+            Event::Stop(nodes) if is_start => inject(service, nodes, Fault::Stop, cause)?,
             Event::Stop(nodes) => inject(service, nodes, Fault::Start, cause)?,
-            Event::Disconnect(nodes) if starts => inject(service, nodes, Fault::Cut, cause)?,
+            Event::Disconnect(nodes) if is_start => inject(service, nodes, Fault::Cut, cause)?,
             Event::Disconnect(nodes) => inject(service, nodes, Fault::Heal, cause)?,
-            // The cluster may have moved to etcd since the plan was loaded.
-            Event::FullDisk if starts && service.cluster().is_shared() => {
+            // The check at load time isn't enough, because the cluster may have moved to etcd since.
+            Event::FullDisk if is_start && service.cluster().is_shared() => {
                 return Err(EventError::NoDisk { cluster: service.cluster().name().to_owned() });
             }
-            Event::FullDisk => self.disk_space.is_full.store(starts, Ordering::Relaxed),
-            Event::FullAuditLog => self.logs.simulate_full_disk(starts),
+            Event::FullDisk => self.disk_space.is_full.store(is_start, Ordering::Relaxed),
+            Event::FullAuditLog => self.logs.simulate_full_disk(is_start),
             Event::Clock(seconds) => {
                 let name = service.cluster().name();
                 let is_default = name == self.default_cluster();
-                self.clocks.set_offset(name, is_default, if starts { *seconds } else { 0 });
+                self.clocks.set_offset(name, is_default, if is_start { *seconds } else { 0 });
+                // KMS and Private CA follow this clock, so wait for the work that has become due, such as
+                // deletions.
                 if is_default || is_service_cluster(name) {
                     self.finish_scheduled_work();
                 }
             }
-            Event::RemoveToken if starts => service.remove_token(),
+            Event::RemoveToken if is_start => service.remove_token(),
             Event::RemoveToken => service.interceptor().token.insert(),
-            Event::DamageBackup if starts => self.corrupt_backup(service.cluster().name())?,
+            Event::DamageBackup if is_start => self.corrupt_backup(service.cluster().name())?,
+            // The corruption is permanent.
             Event::DamageBackup => {}
         }
         Ok(())
@@ -455,14 +468,14 @@ fn flip_middle_byte(path: &Path) -> io::Result<()> {
     write_at(&file, &[!byte[0]], middle)
 }
 
-/// Injects a fault into several nodes. Tries all nodes before it returns the first error, so that a removed
-/// node doesn't keep the others stopped.
+/// Injects a fault into several nodes. Tries all nodes before it returns the first error. Otherwise one node
+/// that was removed could keep the remaining nodes from being started again.
 fn inject(service: &ClusterService, nodes: &Nodes, fault: Fault, cause: &str) -> Result<(), ServiceError> {
     let nodes = match nodes {
         Nodes::All => service.node_ids(),
         Nodes::Listed(nodes) => nodes.clone(),
     };
 
-    let results: Vec<_> = nodes.into_iter().map(|node| service.fault(node, fault, cause)).collect();
+    let results: Vec<_> = nodes.into_iter().map(|node| service.apply_fault(node, fault, cause)).collect();
     results.into_iter().collect()
 }

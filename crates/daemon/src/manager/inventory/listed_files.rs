@@ -1,5 +1,9 @@
-//! Tracks the CAs, the configuration files and the saved passwords in the inventory, and finds those that are
-//! lost. A file also counts as lost if it exists but can't be parsed.
+//! Tracks the CAs, the configuration files and the saved passwords in the inventory, which lists everything
+//! that the installation must have. A listed file is *lost* if it's missing, can't be parsed, or is
+//! incomplete.
+//!
+//! This module also checks the files of *twins*. A twin is a cluster that imitates another device, and its
+//! file describes that device's behavior.
 
 use std::path::{Path, PathBuf};
 
@@ -25,10 +29,10 @@ pub(crate) enum Loss {
 }
 
 impl ClusterManager {
-    /// Adds each of `files` to the inventory if the file, or for a CA its certificate, exists and isn't
-    /// empty.
+    /// Adds each of `files` to the inventory if the file exists and isn't empty. For a CA, its certificate
+    /// file is enough. For the saved passwords, also records which clusters have any.
     pub(crate) fn add_files_to_inventory(&self, files: &[ListedFile]) {
-        // Keep the root keys from being replaced meanwhile, because replacing them moves the files away.
+        // Hold the lock on the root keys, because replacing those keys moves the files away.
         let _key_files = self.key_files.lock();
         self.inventory().change(|inventory| {
             for file in files.iter().copied().filter(|file| self.is_in_use(*file)) {
@@ -49,7 +53,7 @@ impl ClusterManager {
         });
     }
 
-    /// Removes a lost file from the inventory, after the user has given it up.
+    /// Removes a lost file from the inventory, after the user has accepted the loss.
     pub(crate) fn remove_file_from_inventory(&self, file: ListedFile) {
         self.inventory().change(|inventory| {
             inventory.files.remove(&file);
@@ -62,8 +66,8 @@ impl ClusterManager {
         });
     }
 
-    /// Records that a command is about to write a file. If the file is lost, the new file must not hide the
-    /// loss.
+    /// Records that a command is about to write a file. If the file is lost, it's marked as recreated, so
+    /// that the new file doesn't hide the loss.
     pub(crate) fn record_pending_write(&self, file: ListedFile) {
         if matches!(self.loss_of(file, &self.inventory().get()), Some(Loss::Missing | Loss::Corrupt)) {
             self.inventory().change(|inventory| inventory.recreated.insert(file));
@@ -76,14 +80,15 @@ impl ClusterManager {
         inventory.files.iter().filter_map(|file| Some((*file, self.loss_of(*file, &inventory)?))).collect()
     }
 
-    /// Returns the cluster and the file of each twin whose file in the home directory can't be read.
+    /// Returns the cluster's name and the file's path for each twin whose file belongs in the home directory,
+    /// but can't be read.
     pub(crate) fn lost_twins(&self) -> Vec<(String, PathBuf)> {
         let twins = self.configured_clusters().filter_map(|cluster| Some((cluster.name, cluster.twin?)));
         twins.filter(|(_, path)| twin_name(&self.home, path).is_some() && !is_intact_twin(path)).collect()
     }
 
-    /// Returns the CA chain for HTTPS, unless its file is missing or corrupt.
-    pub(crate) fn api_chain(&self) -> Option<ApiChain> {
+    /// Reads the CA chain for HTTPS. Returns `None` if its file is missing or corrupt.
+    pub(crate) fn read_api_chain(&self) -> Option<ApiChain> {
         ApiChain::from_pem(&read_regular(&self.home.api_chain(), MAX_FILE_MIB).ok()?)
     }
 
@@ -102,8 +107,8 @@ impl ClusterManager {
             return Some(if path.exists() { Loss::Corrupt } else { Loss::Missing });
         }
 
-        let is_missing_cluster = file == ListedFile::SavedPasswords && self.are_passwords_missing(inventory);
-        if is_missing_cluster || inventory.recreated.contains(&file) { Some(Loss::Incomplete) } else { None }
+        let has_lost_entry = file == ListedFile::SavedPasswords && self.are_passwords_missing(inventory);
+        if has_lost_entry || inventory.recreated.contains(&file) { Some(Loss::Incomplete) } else { None }
     }
 
     /// Returns whether a cluster that has had saved passwords no longer has any.
@@ -115,8 +120,8 @@ impl ClusterManager {
             .any(|(name, listed)| listed.has_saved_passwords && saved.get(name).is_none())
     }
 
-    /// Returns false for the home directory's `config.toml` if the daemon has read another configuration
-    /// file.
+    /// Returns whether the daemon depends on a file. It depends on all listed files, except on the home
+    /// directory's `config.toml` if it was started with another configuration file.
     fn is_in_use(&self, file: ListedFile) -> bool {
         file != ListedFile::DaemonConfig || self.config_file == self.home.config()
     }
@@ -141,9 +146,10 @@ pub(crate) fn describe_corruption(file: ListedFile, home: &Home) -> Option<Strin
     }
 }
 
-/// Returns why the content of a file can't be parsed. An invalid setting doesn't count as corruption, and is
-/// reported elsewhere.
+/// Returns why the content of a file can't be parsed, or `None` if it can. An invalid setting doesn't count
+/// as corruption, and is reported elsewhere.
 fn describe_parse_failure(file: ListedFile, content: &[u8]) -> Option<String> {
+    // A CA's key file is encrypted, so it can't be parsed here. `Authorities` checks it.
     if file.authority().is_some() {
         return None;
     }
@@ -168,8 +174,8 @@ fn describe_parse_failure(file: ListedFile, content: &[u8]) -> Option<String> {
     error.map(|error| error.to_string())
 }
 
-/// Returns whether a twin's file can be read. An empty file doesn't count, because the twin would silently
-/// have no rules.
+/// Returns whether a twin's file can be read and parsed. An empty file counts as corrupt, because the twin
+/// would silently imitate nothing.
 pub(crate) fn is_intact_twin(path: &Path) -> bool {
     path.metadata().is_ok_and(|metadata| metadata.len() > 0) && Answers::read(path).is_ok()
 }
@@ -181,7 +187,7 @@ pub(crate) fn twin_name<'a>(home: &Home, path: &'a Path) -> Option<&'a str> {
     Home::parse_twin_path(name).map(|_| name)
 }
 
-/// Returns the path of a file, and for a CA also that of the certificate that clients trust.
+/// Returns the path of a file. For a CA, also returns the path of the certificate that clients trust.
 pub(crate) fn paths_of(file: ListedFile, home: &Home) -> impl Iterator<Item = PathBuf> {
     let path = file.path(home);
     let certificate = match file {

@@ -1,5 +1,8 @@
-//! Tracks the revisions of the stores in the home directory. The inventory keeps a revision for each store,
-//! which reveals a rollback even if the store's commit marker was rolled back with it.
+//! Tracks the revisions of the stores in the home directory. Each store belongs to a [`Part`]: a cluster, or
+//! the records of an AWS API.
+//!
+//! A store's commit marker holds its last acknowledged revision, but the marker can be rolled back together
+//! with the store. The inventory (`inventory.json`) therefore keeps a revision for each store too.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,38 +24,39 @@ impl LocalStores {
         Self { inventory: Arc::clone(inventory), watches: Mutex::default() }
     }
 
-    /// Starts watching the existing store of a part. Fails if the store is older than the inventory's
-    /// revision.
+    /// Starts watching the existing store of a part. Fails if the store's revision is lower than the one in
+    /// the inventory.
     pub(crate) fn check_and_watch(&self, part: Part, store: &SledStore) -> Result<(), StoreError> {
         let acknowledged = listed_revision(&mut self.inventory.get(), &part).map_or(0, |revision| *revision);
         store.watch().check_revision(acknowledged)?;
 
-        self.replace(part, store);
+        self.watch_new(part, store);
         Ok(())
     }
 
     /// Starts watching a new store of a part, regardless of the revision that the previous store had.
-    pub(crate) fn replace(&self, part: Part, store: &SledStore) {
+    pub(crate) fn watch_new(&self, part: Part, store: &SledStore) {
         let watch = store.watch();
         let mut watches = self.watches.lock();
         self.lower_revision(&part, watch.revision());
         watches.insert(part, watch);
     }
 
-    /// Makes the next call of [`Self::check_and_watch`] accept any store of a part.
+    /// Resets the listed revision of a part, so that the next [`Self::check_and_watch`] accepts any store.
     pub(crate) fn reset(&self, part: &Part) {
         let mut watches = self.watches.lock();
         self.lower_revision(part, 0);
         watches.remove(part);
     }
 
-    /// Stops watching a store that was rejected, so that its revision doesn't get into the inventory.
+    /// Stops watching a store that was rejected, so that its revision isn't saved in the inventory.
     pub(in crate::manager) fn unwatch(&self, part: &Part) {
         self.watches.lock().remove(part);
     }
 
     /// Returns the serial number that the store of a cluster in the home directory must have, if it's known.
     pub(in crate::manager) fn listed_serial(&self, name: &str) -> Option<String> {
+        // `get` returns a copy of the inventory, so `remove` only takes the entry out of that copy.
         self.inventory.get().clusters.remove(name).filter(|listed| !listed.is_shared)?.serial
     }
 
@@ -68,7 +72,8 @@ impl LocalStores {
         });
     }
 
-    /// Returns each part whose open store has had a file removed or replaced, along with the file's path.
+    /// Returns each part whose store has lost a file while it was open, along with the file's path. The file
+    /// was either removed or replaced.
     pub(crate) fn detached(&self) -> Vec<(Part, PathBuf)> {
         let watches = self.watches.lock().clone();
         watches.into_iter().filter_map(|(part, watch)| Some((part, watch.detached_file()?))).collect()
@@ -84,7 +89,7 @@ impl LocalStores {
     }
 }
 
-/// Returns the inventory's revision of a part, if the part's store is listed as being in the home directory.
+/// Returns the inventory's revision of a part. Returns `None` if the part isn't listed, or is stored in etcd.
 fn listed_revision<'a>(inventory: &'a mut Inventory, part: &Part) -> Option<&'a mut u64> {
     match part {
         Part::Cluster(name) => {

@@ -1,6 +1,7 @@
-//! Maintains the inventory, which lists everything that the installation must have, and finds listed parts
-//! that are lost. This file handles clusters and API records; the submodules handle files and store
-//! revisions.
+//! Maintains the inventory, which lists all clusters, API records and files that the installation must have.
+//! Anything that is listed but can't be found is *lost*, and is reported instead of being created again.
+//!
+//! This file handles clusters and API records. The submodules handle files and store revisions.
 
 pub(crate) mod listed_files;
 pub(super) mod local_stores;
@@ -19,11 +20,12 @@ impl ClusterManager {
 
     /// Adds a cluster to the inventory, or updates its entry.
     pub(super) fn add_cluster_to_inventory(&self, service: &ClusterService) {
-        let ListedCluster { serial, nodes, is_shared, .. } = service.listing();
+        let ListedCluster { serial, nodes, is_shared, .. } = service.inventory_entry();
         self.inventory().change(|inventory| {
             let listed = inventory.clusters.entry(service.cluster().name().to_owned()).or_default();
 
-            // The entry may describe an earlier cluster with this name, or the cluster's previous store.
+            // Reset an entry that describes an earlier cluster with this name. If the cluster has moved to or
+            // from etcd, reset only the revision, which belongs to the previous store.
             if listed.serial != serial {
                 *listed = ListedCluster { serial, ..ListedCluster::default() };
             }
@@ -37,9 +39,10 @@ impl ClusterManager {
         });
     }
 
-    /// Updates the parts of the inventory that change often, such as the revisions of stores.
+    /// Updates the inventory's entries that change often, such as the revisions of stores.
     pub(crate) fn update_inventory(&self) {
-        // If the home directory was deleted, the path may belong to another daemon's home directory by now.
+        // Write nothing if the home directory was deleted, because its path may belong to another daemon's
+        // home directory by now.
         if !self.has_home() {
             return;
         }
@@ -51,13 +54,13 @@ impl ClusterManager {
         self.inventory().repair();
     }
 
-    /// Removes a cluster that was deliberately deleted from the inventory.
+    /// Removes a cluster from the inventory, so that its deletion doesn't count as a loss.
     pub(crate) fn remove_cluster_from_inventory(&self, name: &str) {
         self.inventory().change(|inventory| inventory.clusters.remove(name));
     }
 
-    /// Registers each listed cluster that the daemon doesn't have as unavailable. The cluster's name then
-    /// stays taken, and `strongroom status` and backups report the loss.
+    /// Registers each listed cluster that wasn't found as unavailable. The cluster's name then remains taken,
+    /// and `strongroom status` and backups report the loss.
     pub(crate) fn register_lost_clusters(&self) {
         self.clusters.add_unavailable(
             || self.inventory().get().clusters.into_keys().collect(),
@@ -67,7 +70,7 @@ impl ClusterManager {
 
     fn lost_cluster_error(&self, name: &str) -> UnavailableError {
         let was_shared = self.inventory().get().clusters.get(name).is_some_and(|listed| listed.is_shared);
-        let error = if was_shared && self.stores().is_some() {
+        let error = if was_shared && self.uses_etcd() {
             OpenError::LostInEtcd
         } else {
             OpenError::Lost(self.home.cluster(name))
@@ -75,8 +78,8 @@ impl ClusterManager {
         UnavailableError::cluster(name.to_owned(), &error, &self.backups)
     }
 
-    /// Returns whether the inventory lists the records of an API, although their store and its commit marker
-    /// are both gone.
+    /// Returns whether the inventory lists the records of an API, although both their store and its commit
+    /// marker (the `.witness` file) are gone.
     pub(crate) fn has_lost_records(&self, api: AwsApi) -> bool {
         let store = self.home.records_of(api);
         self.inventory().get().apis.contains(&api)

@@ -24,7 +24,7 @@ pub(crate) fn unmark(home: &Home, name: &str) -> io::Result<()> {
     flush_directory(&home.clusters())
 }
 
-/// Deletes a cluster's files, and then its removal marker. The audit logs stay.
+/// Deletes a cluster's store, and then its removal marker. The audit logs are kept.
 pub(crate) fn remove(home: &Home, name: &str) -> io::Result<()> {
     ignore_not_found(fs::remove_file(home.commit_marker(name)))?;
     ignore_not_found(remove_tree(&home.cluster(name)))?;

@@ -26,17 +26,18 @@ impl ClusterManager {
         self.served(cluster).map(|service| service.status())
     }
 
-    /// Returns an address on which a new node can listen, without reserving the address.
+    /// Returns an address on which a new node can listen, without assigning it. `reserved` lists the
+    /// addresses of other nodes that are yet to be created.
     pub(crate) fn find_address(
         &self,
         cluster: &str,
         requested: Option<Ipv4Addr>,
-        promised: &[Ipv4Addr],
+        reserved: &[Ipv4Addr],
     ) -> Result<Ipv4Addr, AddressError> {
-        self.addresses.find(cluster, requested, promised)
+        self.addresses.find(cluster, requested, reserved)
     }
 
-    /// Creates a cluster with one node from a backup.
+    /// Creates a cluster of the CloudHSM API from a backup, with one node.
     pub(crate) fn restore_managed(
         &self,
         name: &str,
@@ -46,8 +47,10 @@ impl ClusterManager {
     ) -> Result<NodeId, ManagerError> {
         let first_node = self.next_unused_node(name);
         self.create_at_address(name, first_node, address, || {
-            self.follow_key_files(true)?;
+            self.reconcile_key_files()?;
             let mut archive = self.backups.read(backup_id)?;
+
+            // An archive can contain several clusters. Select the one that the backup is listed under.
             let index =
                 archive.clusters.iter().position(|cluster| cluster.lineage().serial == archive.header.serial);
             let index = index.ok_or_else(|| ClusterError::Backup("it isn't of a cluster".to_owned()))?;
@@ -62,7 +65,7 @@ impl ClusterManager {
         })
     }
 
-    /// Adds a node without creating a backup first.
+    /// Adds a node. Unlike [`Self::add_node`], creates no backup first.
     pub(crate) fn add_managed(
         &self,
         cluster: &str,
@@ -71,7 +74,7 @@ impl ClusterManager {
         self.change_nodes(cluster, |service| service.add_node(address, None))
     }
 
-    /// Removes a node without creating a backup first.
+    /// Removes a node. Unlike [`Self::remove_node`], creates no backup first.
     pub(crate) fn remove_managed(&self, cluster: &str, node: NodeId) -> Result<(), ManagerError> {
         self.change_nodes(cluster, |service| service.remove_node(node, None))
     }
@@ -85,11 +88,11 @@ impl ClusterManager {
         })
     }
 
-    /// Removes a cluster. With `keep_backup`, creates a last backup after the nodes have stopped accepting
+    /// Removes a cluster. With `creates_backup`, creates a last backup after the nodes have stopped accepting
     /// calls.
-    pub(crate) fn remove_cluster(&self, name: &str, keep_backup: bool) -> Result<(), ManagerError> {
+    pub(crate) fn remove_cluster(&self, name: &str, creates_backup: bool) -> Result<(), ManagerError> {
         let service = self.clusters.get(name)?;
-        service.shut_down(|| self.commit_removal(name, &service, keep_backup))?;
+        service.shut_down(|| self.commit_removal(name, &service, creates_backup))?;
         self.record_unfired_faults(&service);
         drop(service);
 
@@ -107,9 +110,9 @@ impl ClusterManager {
         &self,
         name: &str,
         service: &ClusterService,
-        keep_backup: bool,
+        creates_backup: bool,
     ) -> Result<(), ManagerError> {
-        if keep_backup {
+        if creates_backup {
             service
                 .create_last_backup(&self.backups)
                 .map_err(|error| ManagerError::NoLastBackup(name.to_owned(), Box::new(error)))?;
@@ -120,11 +123,12 @@ impl ClusterManager {
             return Ok(stores.remove(name)?);
         }
 
-        // If the daemon crashes between these two steps, the next start finds the cluster and lists it again.
+        // Remove the inventory's entry before writing the marker. If the daemon crashes in between, the next
+        // start finds the cluster and lists it again. In the opposite order, the cluster would count as lost.
         self.remove_cluster_from_inventory(name);
         if let Err(error) = deletion::mark(&self.home, name) {
-            // The removal has failed, so a partly written marker must not make the next start delete the
-            // cluster.
+            // The removal has failed, so remove any partly written marker. Otherwise the next start would
+            // delete the cluster.
             let _ = deletion::unmark(&self.home, name);
             self.add_cluster_to_inventory(service);
             return Err(ManagerError::NotMarked(name.to_owned(), error));
@@ -133,12 +137,14 @@ impl ClusterManager {
     }
 
     /// Removes a cluster that was just created but can't be served. The cluster would be useless, because the
-    /// requester gets an error and discards the generated passwords.
+    /// requester receives an error and discards the generated passwords. `had_logs` is true if an earlier
+    /// cluster with this name has left audit logs, which are kept.
     pub(in crate::manager) fn remove_failed_cluster(&self, name: &str, last_node: u16, had_logs: bool) {
         for node in 0..=last_node {
             self.free_address(name, NodeId(node));
         }
-        self.logs.remove_cluster(name, !had_logs);
+        let delete_logs = !had_logs;
+        self.logs.remove_cluster(name, delete_logs);
 
         if let Some(stores) = self.stores() {
             if let Err(problem) = stores.remove(name) {
@@ -171,7 +177,7 @@ impl ClusterManager {
         }
     }
 
-    /// Changes the CloudHSM options of a cluster.
+    /// Changes the HSM type, the mode and the quirks with which a cluster imitates CloudHSM.
     pub(crate) fn set_cloudhsm_options(
         &self,
         cluster: &str,
@@ -185,8 +191,8 @@ impl ClusterManager {
         &self.backups
     }
 
-    /// Reserves an address for a cluster's first node, and calls `create`. Frees the address if `create`
-    /// fails.
+    /// Reserves an address for a cluster's first node, calls `create`, and returns the node's ID. Frees the
+    /// address if `create` fails.
     pub(in crate::manager) fn create_at_address(
         &self,
         cluster: &str,

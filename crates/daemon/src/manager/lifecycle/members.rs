@@ -1,4 +1,4 @@
-//! Adds and removes the nodes of a cluster that is given by name, and manages their TCP addresses.
+//! Adds nodes to a cluster, removes them, and manages their TCP addresses.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
@@ -29,6 +29,7 @@ impl ClusterManager {
         cluster: &str,
         address: Option<Ipv4Addr>,
     ) -> Result<(NodeId, ClusterStatus), ManagerError> {
+        // Another machine may have created the cluster so recently that this daemon doesn't serve it yet.
         self.follow_creation(cluster);
         self.change_nodes(cluster, |service| {
             let node = service.add_node(address, Some(&self.backups))?;
@@ -41,8 +42,9 @@ impl ClusterManager {
         self.addresses.get(cluster, node)
     }
 
-    /// Assigns a TCP address to a node, even if the node or its cluster doesn't exist yet. A node that
-    /// already has an address keeps it, unless another one is requested.
+    /// Assigns a TCP address to a node, even if the node or its cluster doesn't exist yet. A running node
+    /// starts listening on the address. A node that already has an address keeps it, unless another one is
+    /// requested.
     ///
     /// # Errors
     ///
@@ -55,7 +57,7 @@ impl ClusterManager {
         requested: Option<Ipv4Addr>,
     ) -> Result<SocketAddrV4, ManagerError> {
         let address = self.addresses.assign(cluster, node, requested)?;
-        if let Some(service) = self.clusters.find(cluster) {
+        if let Some(service) = self.clusters.wait_and_find(cluster) {
             service.listen_at_addresses()?;
         }
         Ok(address)
@@ -92,7 +94,8 @@ impl ClusterManager {
         })
     }
 
-    /// Applies `change` to a cluster, and then updates the cluster's nodes in the inventory.
+    /// Applies `change` to a cluster, and then updates the cluster's nodes in the inventory, from which a
+    /// restore takes the node numbers.
     pub(in crate::manager) fn change_nodes<T>(
         &self,
         cluster: &str,

@@ -1,5 +1,6 @@
-//! Creates and deletes clusters, and manages their masking keys and passwords. The submodules change a
-//! cluster's nodes, delete its files, and implement the operations that the AWS APIs need.
+//! Creates and deletes clusters, and manages their passwords and their masking keys (which encrypt the key
+//! material). The submodules change a cluster's nodes, delete its files, and implement the operations that
+//! the AWS APIs need.
 
 pub(crate) mod deletion;
 mod managed;
@@ -15,6 +16,7 @@ use strongroom_model::{CloudHsmOptions, NodeId, Profile, Role, UserName, is_mana
 use strongroom_wire::QuorumSettings;
 
 use crate::cluster::ServiceError;
+use crate::manager::apis::ClusterRecord;
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::{ClusterManager, ManagerError};
 
@@ -29,8 +31,8 @@ impl ClusterManager {
         self.create_with(request, None, Officers::default())
     }
 
-    /// Like [`Self::create_cluster`], with a token label and officers. The label defaults to the cluster's
-    /// name.
+    /// Like [`Self::create_cluster`], with a token label and officers (the users who manage other users). The
+    /// label defaults to the cluster's name.
     pub(crate) fn create_with(
         &self,
         request: CreateCluster,
@@ -52,10 +54,11 @@ impl ClusterManager {
         if own_ca && !uninitialized {
             return Err(ManagerError::UsersBeforeCertificate);
         }
-        // A new cluster would get in the way of the remaining steps of an unfinished restore.
-        RestoreMarker::check(&self.home, None).map_err(ManagerError::Restoring)?;
+        // Reject the request during an unfinished restore, because a new cluster could conflict with the
+        // restore's remaining steps.
+        RestoreMarker::check_any(&self.home).map_err(ManagerError::Restoring)?;
 
-        self.follow_key_files(true)?;
+        self.reconcile_key_files()?;
         let certificates = if own_ca {
             CertificateSource::Awaiting(self.authorities.hardware()?)
         } else {
@@ -87,7 +90,7 @@ impl ClusterManager {
         cloudhsm_options: CloudHsmOptions,
         address: Option<Ipv4Addr>,
     ) -> Result<NodeId, ManagerError> {
-        self.follow_key_files(true)?;
+        self.reconcile_key_files()?;
         let hardware = self.authorities.hardware()?;
         let first_node = self.next_unused_node(name);
 
@@ -112,18 +115,22 @@ impl ClusterManager {
     pub(crate) fn delete_cluster(&self, name: &str) -> Result<BackupInfo, ManagerError> {
         let service = self.clusters.get(name)?;
 
-        // After a restore, the CloudHSM API may have no record of one of its clusters or of that cluster's
-        // HSMs. The API can't delete such a cluster, so the command may.
-        let is_unrecorded = self.api_clusters().is_some_and(|known| known.get(name) != Some(&true));
-        if !(is_managed_cluster(name) && is_unrecorded) {
+        // A cluster of the CloudHSM API must normally be deleted through that API. But after a restore, the
+        // API may have no record of the cluster or of its HSMs, and then only this function can delete it.
+        let is_unrecorded =
+            self.api_clusters().is_some_and(|known| known.get(name) != Some(&ClusterRecord::WithHsms));
+        let is_orphaned = is_managed_cluster(name) && is_unrecorded;
+        if !is_orphaned {
             service.check_deletable()?;
         }
 
         let serial = service.cluster().info().serial;
         let earlier_backups = self.backups.list(Some(name));
-        service.audit_as_deletion(|| self.remove_cluster(name, true))?;
+        let creates_backup = true;
+        service.audit_as_deletion(|| self.remove_cluster(name, creates_backup))?;
         self.backups.record_deletion(name, Some(&serial));
 
+        // The last backup is the newest one that didn't exist before the removal.
         let mut backups = self.backups.list(Some(name)).into_iter();
         let last = backups.rfind(|backup| earlier_backups.iter().all(|earlier| earlier.id != backup.id));
         let last = last.map(Arc::unwrap_or_clone);
@@ -153,7 +160,8 @@ impl ClusterManager {
         Ok(policy.is_some_and(|policy| policy.has_password_reset()))
     }
 
-    /// Compares a password with a user's hash, without a login.
+    /// Compares a password with a user's hash, without a login. If no password is `given`, the result only
+    /// shows whether the user exists.
     pub(crate) fn check_password(
         &self,
         cluster: &str,
@@ -169,7 +177,7 @@ impl ClusterManager {
         Ok(if is_right { PasswordCheck::Right } else { PasswordCheck::Wrong })
     }
 
-    /// Returns the public key that verifies an officer's approvals, if the officer has registered one.
+    /// Returns the public key that verifies an officer's quorum approvals, if the officer has registered one.
     pub(crate) fn approval_key(
         &self,
         cluster: &str,
@@ -178,7 +186,7 @@ impl ClusterManager {
         Ok(self.clusters.get(cluster)?.cluster().approval_key(officer))
     }
 
-    /// Returns a cluster's quorum values.
+    /// Returns a cluster's quorum values: how many approvals each kind of operation needs.
     pub(crate) fn quorum_settings(&self, cluster: &str) -> Result<QuorumSettings, ManagerError> {
         let settings = self.clusters.get(cluster)?.cluster().read(|state| Some(state.policy()?.quorum));
         Ok(settings.unwrap_or_default())

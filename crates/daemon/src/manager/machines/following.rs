@@ -1,4 +1,8 @@
 //! Follows what other machines do to the clusters in etcd: creations, deletions and repairs.
+//!
+//! The inventory lists the clusters that this machine expects. If a cluster disappears from etcd because a
+//! user has deleted it, its entry is removed. Otherwise the entry is kept, and the cluster is reported as
+//! *lost*.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -23,26 +27,36 @@ pub(crate) struct FollowerState {
     retry_times: BTreeMap<String, Instant>,
     next_cleanup: Option<Instant>,
     /// The clusters that this daemon has stopped serving, because they need an operator's attention.
-    stopped: Vec<String>,
+    stopped_clusters: Vec<String>,
+}
+
+/// The result of [`ClusterManager::serve_shared`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Attempt {
+    /// The cluster is served now, or there was nothing to do.
+    Done,
+    /// The cluster can't be served, and was registered as unavailable.
+    Failed,
 }
 
 impl ClusterManager {
     /// Applies the changes that other machines have made in etcd, and responds to their requests.
     ///
-    /// Call this every second. Returns whether part of a backup archive was sent, in which case the next
-    /// request arrives soon, and the caller should poll more often.
+    /// Call this every second. Returns whether a piece of a backup archive was sent to another machine. That
+    /// machine will soon request the next piece, so the caller should poll more often.
     pub(crate) fn follow_machines(&self, state: &mut FollowerState) -> bool {
         let Some(stores) = self.stores() else { return false };
 
-        let mut has_sent_part = false;
+        let mut has_sent_piece = false;
         match stores.poll() {
             Ok(messages) => {
-                has_sent_part = self.respond_to_machines(&stores, &messages);
+                has_sent_piece = self.respond_to_machines(&stores, &messages);
                 self.follow_deletions(&stores, &messages, state);
                 self.follow_creations(&stores, &messages, state);
                 self.share_layout(&stores, &[]);
             }
-            // The nodes detect an unreachable etcd themselves, so there is nothing to report here.
+            // Log only at the debug level, because the nodes detect and report an unreachable etcd
+            // themselves.
             Err(problem) => tracing::debug!("{problem}"),
         }
 
@@ -50,19 +64,20 @@ impl ClusterManager {
             service.shut_down_removed_nodes();
             let name = service.cluster().name();
             if let Some(reason) = service.cluster().stopped()
-                && !state.stopped.iter().any(|stopped| stopped == name)
+                && !state.stopped_clusters.iter().any(|stopped| stopped == name)
             {
                 tracing::error!("cluster {name} isn't served here any more: {reason}");
                 service.stop();
-                state.stopped.push(name.to_owned());
+                state.stopped_clusters.push(name.to_owned());
             }
         }
 
         if state.next_cleanup.is_none_or(|next| Instant::now() >= next) {
             state.next_cleanup = Some(Instant::now() + CLEANUP_INTERVAL);
+            // If this fails, the next cleanup tries again.
             let _ = stores.delete_old_invitations();
         }
-        has_sent_part
+        has_sent_piece
     }
 
     /// Serves a cluster immediately if another machine has just created it, without waiting for the next
@@ -76,16 +91,19 @@ impl ClusterManager {
         }
     }
 
-    /// Handles the unavailable clusters that aren't among `names`, the clusters in etcd. A cluster that was
-    /// deleted on purpose is removed from the inventory. Any other stays listed, and counts as lost.
-    pub(in crate::manager) fn remove_deleted_clusters(&self, stores: &SharedStores, names: &[String]) {
+    /// Handles the unavailable clusters that are neither in etcd nor in the home directory. A cluster that
+    /// was deleted on purpose is removed from the inventory. Any other cluster remains listed, and counts as
+    /// lost.
+    pub(in crate::manager) fn remove_deleted_clusters(&self, stores: &SharedStores, in_etcd: &[String]) {
         for (name, problem) in self.clusters.problems() {
-            if names.contains(&name) || self.has_local_store(&name) {
+            if in_etcd.contains(&name) || self.has_local_store(&name) {
                 continue;
             }
 
             let Some(fate) = self.fate_of(stores, &name) else { continue };
             let is_deleted = self.is_deleted(&name, fate);
+
+            // Keep the current error if it already reports the loss, or gives advice of its own.
             if !is_deleted && matches!(problem.hint(), RecoveryHint::RestoreOrGiveUp | RecoveryHint::InCause)
             {
                 continue;
@@ -103,10 +121,11 @@ impl ClusterManager {
         }
     }
 
-    /// Responds to machines that want to join or to copy a backup. Returns whether part of an archive was
+    /// Responds to machines that want to join or to copy a backup. Returns whether a piece of an archive was
     /// sent.
     fn respond_to_machines(&self, stores: &SharedStores, messages: &Messages) -> bool {
-        // With outdated root keys, leave joining machines to a machine that has the current keys.
+        // A joining machine receives the root keys. If this machine's keys are outdated, leave the request to
+        // a machine that has the current ones.
         if !self.has_outdated_keys() {
             for message in &messages.join_requests {
                 if let Err(problem) = stores.respond_to_join_request(&self.home, &self.keys(), message) {
@@ -115,14 +134,14 @@ impl ClusterManager {
             }
         }
 
-        let mut has_sent_part = false;
+        let mut has_sent_piece = false;
         for request in &messages.archive_requests {
             match stores.send_part(&self.backups, request) {
-                Ok(was_sent) => has_sent_part |= was_sent,
+                Ok(was_sent) => has_sent_piece |= was_sent,
                 Err(problem) => tracing::warn!("another machine can't copy a backup: {problem}"),
             }
         }
-        has_sent_part
+        has_sent_piece
     }
 
     /// Shuts down the clusters that are no longer in etcd.
@@ -135,7 +154,8 @@ impl ClusterManager {
             }
             let Some(fate) = self.fate_of(stores, &name) else { continue };
 
-            // Shutting down fails if this daemon has just moved or removed the cluster itself.
+            // Shutting down fails if this daemon has just moved or removed the cluster itself, and then
+            // nothing is left to do.
             if service.shut_down_now().is_err() {
                 continue;
             }
@@ -149,7 +169,7 @@ impl ClusterManager {
                 }
             });
             self.register_lost_clusters();
-            state.stopped.retain(|stopped| *stopped != name);
+            state.stopped_clusters.retain(|stopped| *stopped != name);
         }
 
         self.remove_deleted_clusters(stores, &messages.clusters);
@@ -161,8 +181,8 @@ impl ClusterManager {
         let problems = self.clusters.problems();
 
         for name in &messages.clusters {
-            // Don't retry if etcd has a different cluster under this name. Each attempt counts as a start of
-            // the cluster, and would have the same result.
+            // Don't retry if etcd has a different cluster under this name. The result would be the same, and
+            // each attempt would use up one of the cluster's limited number of starts.
             let is_other_cluster =
                 problems.get(name).is_some_and(|problem| problem.hint() == RecoveryHint::AcceptOtherCluster)
                     && !messages.replaced.contains(name);
@@ -173,55 +193,58 @@ impl ClusterManager {
                 continue;
             }
 
-            if !self.serve_shared(stores, name) {
+            if self.serve_shared(stores, name) == Attempt::Failed {
                 state.retry_times.insert(name.clone(), Instant::now() + RETRY_DELAY);
             }
         }
     }
 
-    /// Opens and serves a cluster in etcd. If that fails, registers the cluster as unavailable and returns
-    /// false.
-    pub(crate) fn serve_shared(&self, stores: &SharedStores, name: &str) -> bool {
-        let Ok(mut reservation) = self.clusters.reserve_or_take_over(name) else { return true };
+    /// Opens and serves a cluster in etcd. Does nothing if the cluster is already served, the daemon is
+    /// stopping, or an unavailable cluster in the home directory has the same name.
+    pub(crate) fn serve_shared(&self, stores: &SharedStores, name: &str) -> Attempt {
+        let Ok(mut reservation) = self.clusters.reserve_or_take_over(name) else { return Attempt::Done };
         if reservation.replaces_unavailable() && self.has_local_store(name) {
-            return true;
+            return Attempt::Done;
         }
 
         let inventory = self.inventory();
         let opened =
             open_shared(&self.home, stores, inventory, name, &self.keys(), &self.clocks, self.hash_cost);
         let served = opened.map_err(OpenError::from).and_then(|opened| self.serve(&mut reservation, opened));
-        let Err(error) = served else { return true };
+        let Err(error) = served else { return Attempt::Done };
 
         tracing::warn!("{error}");
         reservation.set_unavailable(UnavailableError::cluster(name.to_owned(), &error, &self.backups));
-        false
+        Attempt::Failed
     }
 
-    /// Returns why a cluster is gone from etcd. Returns `None` if the cluster is there, or the reason is
-    /// unknown.
+    /// Returns why a cluster is gone from etcd. Returns `None` if the cluster is still in etcd, or the reason
+    /// is unknown.
     fn fate_of(&self, stores: &SharedStores, name: &str) -> Option<Fate> {
         let fate = stores.fate(name, self.inventory().get().serial(name));
-        // After a rollback of etcd, the cluster's store stops by itself. The cluster must not be removed, so
-        // that its changes stay in memory for a backup.
+        // A rollback of etcd doesn't count either. The cluster's store then stops by itself, and the cluster
+        // must remain registered, so that a backup can save the changes that it has in memory.
         fate.ok().filter(|fate| !matches!(fate, Fate::Present | Fate::RolledBack))
     }
 
     /// Returns whether a cluster is gone from etcd because it was deleted on purpose.
     fn is_deleted(&self, name: &str, fate: Fate) -> bool {
+        // A cluster that the inventory doesn't list isn't expected. `remove` changes only a copy of the
+        // inventory.
         let Some(listed) = self.inventory().get().clusters.remove(name) else { return true };
         if fate == Fate::GivenUp {
             return true;
         }
 
-        // For a lost cluster, the deletion that etcd has recorded may be that of an earlier cluster. The
-        // clusters of KMS and Private CA are never given up this way, because these services always need
-        // them.
+        // Don't trust etcd's deletion record for a cluster that is listed as lost or local, because the
+        // record may belong to another cluster with that name. Don't trust it for KMS and Private CA either,
+        // which always need their clusters.
         if listed.is_lost || !listed.is_shared || is_service_cluster(name) {
             return false;
         }
 
-        // Version 0.5 records a deletion only with the cluster's last backup.
+        // Version 0.5 writes no deletion record to etcd, so also accept a last backup that was created for
+        // the deletion.
         fate != Fate::Missing || self.backups.shows_deletion(name)
     }
 

@@ -1,5 +1,6 @@
-//! Clusters in etcd, which several machines serve together: opens them, moves them between etcd and the home
-//! directory, and invites machines. `following.rs` follows the changes of the other machines.
+//! Manages *shared* clusters, which are stored in etcd so that several machines can serve them together. This
+//! file opens them, moves them between etcd and the home directory, and invites machines. `following.rs`
+//! follows the changes of the other machines.
 
 pub(super) mod following;
 
@@ -47,14 +48,16 @@ pub enum MoveError {
     Machines(#[from] MachinesError),
 }
 
-/// Applies any pending `strongroom store accept`. Then checks that etcd still has all other changes that this
-/// machine has acknowledged.
-pub(super) fn check_histories(
+/// Applies any pending `strongroom store accept`, with which the user accepts that etcd has lost changes of a
+/// cluster. Then checks that etcd still has all other changes that this machine has acknowledged.
+pub(super) fn accept_and_check_histories(
     home: &Home,
     stores: &SharedStores,
     inventory: &InventoryFile,
 ) -> Result<(), MachinesError> {
     for name in accepted_clusters(home) {
+        // If etcd is missing changes, mark the cluster as lost. A cluster or a deletion record with this name
+        // in etcd may then belong to a different cluster.
         if !stores.has_checkpoint(&name)? {
             inventory.change(|inventory| {
                 if let Some(listed) = inventory.clusters.get_mut(&name) {
@@ -78,13 +81,14 @@ pub(crate) fn open_shared(
     clocks: &HsmClocks,
     hash_cost: HashCost,
 ) -> Result<Opened, StartError> {
-    let in_etcd = |error| MachinesError::Cluster {
+    let etcd_error = |error| MachinesError::Cluster {
         name: name.to_owned(),
         etcd: stores.settings().etcd.clone(),
         error: Box::new(error),
     };
 
-    let store = stores.store(name, false).map_err(|error| in_etcd(ClusterError::Store(error)))?;
+    let is_new = false;
+    let store = stores.store(name, is_new).map_err(|error| etcd_error(ClusterError::Store(error)))?;
     let cluster = match open_cluster(store, keys, clocks.get(name), hash_cost) {
         Err(ClusterError::Empty) => return Ok(Opened::Incomplete),
         // The following errors affect only this cluster, so the other clusters in etcd can still be served.
@@ -94,20 +98,22 @@ pub(crate) fn open_shared(
             | ClusterError::OtherRoot
             | ClusterError::StartsExhausted { .. }),
         ) => {
-            return Ok(Opened::Unavailable(OpenError::InEtcd(in_etcd(error))));
+            return Ok(Opened::Unavailable(OpenError::InEtcd(etcd_error(error))));
         }
-        cluster => cluster.map_err(in_etcd)?,
+        cluster => cluster.map_err(etcd_error)?,
     };
 
     let accepted = accepted_marker(home, name);
     if accepted.exists() {
-        // An older state was accepted. Skip the handles and node numbers that the lost changes may have used.
-        cluster.skip_numbers().map_err(in_etcd)?;
+        // The user has accepted an older state. Skip the handles that the lost changes may have used, so that
+        // none is assigned twice.
+        cluster.skip_numbers().map_err(etcd_error)?;
         fs::remove_file(&accepted).map_err(|error| HomeError::io("remove", &accepted, error))?;
     }
 
-    // Don't serve a different cluster in place of a listed one that is lost or local. Clusters of the
-    // CloudHSM API are exempt, because their names are IDs that are never used twice.
+    // If the inventory lists a lost or local cluster with this name but another serial number, don't serve
+    // this cluster in its place. Clusters of the CloudHSM API are exempt, because their names are IDs that
+    // are never used twice.
     let info = cluster.info();
     if let Some(listed) = inventory.get().clusters.get(name)
         && (listed.is_lost || !listed.is_shared)
@@ -127,7 +133,7 @@ pub(crate) fn open_shared(
     Ok(Opened::Cluster(Box::new(cluster)))
 }
 
-/// Finishes or rolls back the interrupted moves, which have left a cluster both in etcd and in the home
+/// Finishes or rolls back each interrupted move that has left a cluster both in etcd and in the home
 /// directory. Returns the names of the clusters to serve from etcd.
 pub(super) fn finish_moves(
     home: &Home,
@@ -150,18 +156,20 @@ enum Location {
     Etcd,
 }
 
-/// Decides which copy to serve of a cluster that is in both places. If a move has left the two copies,
-/// deletes the other one.
+/// Decides from where to serve a cluster that is both in etcd and in the home directory. If an interrupted
+/// move has left the two copies, deletes the copy that isn't served.
 fn finish_move(
     home: &Home,
     stores: &SharedStores,
     keys: &KeyRing,
     name: &str,
 ) -> Result<Location, StartError> {
-    let store = stores.store(name, false).map_err(MachinesError::Store)?;
+    let is_new = false;
+    let store = stores.store(name, is_new).map_err(MachinesError::Store)?;
     let snapshot = store.load().map_err(MachinesError::Store)?;
 
-    // The error is reported later, when the local store is opened to be served.
+    // If the local store can't be read, keep both copies. The error is reported later, when that store is
+    // opened to be served.
     let Ok(local) = SledStore::open(&home.cluster(name)).and_then(|local| local.load()) else {
         return Ok(Location::Home);
     };
@@ -170,6 +178,7 @@ fn finish_move(
         return Ok(Location::Home);
     }
 
+    // Keep the copy in etcd only if a move to etcd has completed its last commit.
     let marker = move_marker(home, name);
     let location = if marker.exists() && Cluster::is_complete(&snapshot) {
         deletion::mark(home, name)
@@ -183,6 +192,7 @@ fn finish_move(
         Location::Home
     };
 
+    // Ignore an error, because the marker exists only if the move had reached its last step.
     let _ = fs::remove_file(marker);
     Ok(location)
 }
@@ -201,11 +211,11 @@ pub(super) fn share_backups(
     let mut store = stores.records(BACKUPS)?;
     if matches!(store.load(), Err(StoreError::Damaged { .. })) {
         drop(store);
-        // An empty list can replace the corrupt one, because each machine has the whole list and adds what is
-        // missing.
-        if let Some(damaged) = stores.damaged_records(BACKUPS)? {
+        // Replace the corrupt list with an empty one. Nothing is lost, because each machine has the whole
+        // list, and adds the missing entries again.
+        if let Some(corrupt) = stores.damaged_records(BACKUPS)? {
             tracing::warn!("the list of backups in etcd is damaged, and is written again");
-            damaged.replace(Snapshot::default())?;
+            corrupt.replace(Snapshot::default())?;
         }
         store = stores.records(BACKUPS)?;
     }
@@ -232,10 +242,11 @@ impl ClusterManager {
         let connected = SharedStores::set_up(&self.home, self.keys().first_root(), settings)?;
 
         if let Some(address) = own_address(settings) {
-            self.addresses.set_machine(address);
+            self.addresses.set_machine_ip(address);
         }
         self.service_certificates.add_etcd(settings);
-        connected.publish_keys(&self.keys(), false)?;
+        let force = false;
+        connected.publish_keys(&self.keys(), force)?;
 
         let connected = Arc::new(connected);
         *self.backup_follower.lock() = share_backups(&self.backups, &connected)?;
@@ -246,6 +257,10 @@ impl ClusterManager {
     /// Returns the stores in etcd, or `None` if the daemon doesn't use etcd.
     pub(crate) fn stores(&self) -> Option<Arc<SharedStores>> {
         self.stores.read().clone()
+    }
+
+    pub(crate) fn uses_etcd(&self) -> bool {
+        self.stores.read().is_some()
     }
 
     fn require_stores(&self) -> Result<Arc<SharedStores>, ManagerError> {
@@ -275,7 +290,7 @@ impl ClusterManager {
     /// # Errors
     ///
     /// [`ManagerError`] if either store can't be used, or other machines still need the cluster in etcd. The
-    /// cluster stays where it is in that case.
+    /// cluster remains in its current store in that case.
     pub fn move_store(&self, name: &str, to_etcd: bool) -> Result<ClusterStatus, ManagerError> {
         let service = self.clusters.get(name)?;
         if service.cluster().is_shared() == to_etcd {
@@ -284,7 +299,9 @@ impl ClusterManager {
 
         let stores = self.require_stores()?;
         let moved =
-            if to_etcd { self.move_to_etcd(&service, &stores) } else { self.move_home(&service, &stores) };
+            if to_etcd { self.move_to_etcd(&service, &stores) } else { self.move_to_home(&service, &stores) };
+        // Update the inventory even after an error, because a late step may have failed after the cluster has
+        // moved.
         self.add_cluster_to_inventory(&service);
         moved.map_err(|error| ManagerError::NotMoved(name.to_owned(), Box::new(error)))?;
 
@@ -295,11 +312,13 @@ impl ClusterManager {
     fn move_to_etcd(&self, service: &ClusterService, stores: &SharedStores) -> Result<(), MoveError> {
         let name = service.cluster().name();
         let marker = move_marker(&self.home, name);
-        let store = stores.store(name, true)?;
+        let is_new = true;
+        let store = stores.store(name, is_new)?;
 
         let moved = service.cluster().move_to(store, &self.keys().roots(), || fs::write(&marker, ""));
         if let Err(error) = moved {
-            // The copy in etcd is incomplete. The next move replaces it, or the next start deletes it.
+            // Leave the incomplete copy in etcd, because the next move replaces it, or the next start deletes
+            // it. Only the marker must go.
             let _ = fs::remove_file(&marker);
             return Err(match error {
                 ClusterError::Exists => MoveError::NameTaken,
@@ -311,10 +330,12 @@ impl ClusterManager {
         if let Err(error) = removed.and_then(|()| fs::remove_file(&marker)) {
             tracing::warn!("the next start deletes what is left of cluster {name} here: {error}");
         }
+
+        // Clients on other machines need TCP addresses to reach the nodes.
         Ok(service.listen()?)
     }
 
-    fn move_home(&self, service: &ClusterService, stores: &SharedStores) -> Result<(), MoveError> {
+    fn move_to_home(&self, service: &ClusterService, stores: &SharedStores) -> Result<(), MoveError> {
         let name = service.cluster().name();
         if (is_managed_cluster(name) || is_service_cluster(name)) && service.cluster().has_other_machines() {
             return Err(MoveError::UsedByOthers);
@@ -325,6 +346,7 @@ impl ClusterManager {
         service.cluster().move_to(store, &self.keys().roots(), || Ok(()))?;
         stores.remove(name)?;
 
+        // Once etcd has no clusters, the daemon can stop using it.
         let is_last = stores.poll().is_ok_and(|found| found.clusters.is_empty());
         if is_last && let Err(problem) = leave_at_next_start(&self.home) {
             tracing::warn!("this daemon still needs etcd: {problem}");
@@ -343,8 +365,8 @@ impl ClusterManager {
         Ok(())
     }
 
-    /// Returns the other machines that are running or have nodes. A lost machine counts until its nodes are
-    /// removed.
+    /// Returns the other machines that are running or have nodes. A machine that is gone still counts until
+    /// its nodes are removed.
     pub(crate) fn other_machines(&self, stores: &SharedStores) -> BTreeSet<DaemonId> {
         let mut machines = stores.running();
         for service in self.clusters.all() {

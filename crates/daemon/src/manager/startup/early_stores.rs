@@ -19,10 +19,10 @@ impl EarlyStores {
     pub(in crate::manager) fn open(home: &Home) -> Self {
         let mut openings = Vec::new();
         for api in [AwsApi::Kms, AwsApi::PrivateCa] {
-            // Opening a lost store would create an empty one, and the store of an unfinished restore must not
-            // be touched.
+            // Skip a store whose data file is missing, because opening it would create an empty store and
+            // hide the loss. Also skip all stores during an unfinished restore, when they may be incomplete.
             let path = home.records_of(api);
-            if !path.join("db").exists() || RestoreMarker::check(home, None).is_err() {
+            if !path.join("db").exists() || RestoreMarker::check_any(home).is_err() {
                 continue;
             }
 
@@ -35,10 +35,10 @@ impl EarlyStores {
         Self(Mutex::new(openings))
     }
 
-    /// Waits until the store of an API is open, and returns it. Returns `None` if the caller has to open the
-    /// store.
+    /// Waits until the store of an API is open, and returns it. Returns `None` if the store wasn't opened
+    /// early or was already taken, so that the caller has to open it.
     pub(crate) fn take(&self, api: AwsApi) -> Option<Result<SledStore, StoreError>> {
-        let (_, opening) = self.0.lock().extract_if(.., |(key, _)| *key == api).next()?;
+        let (_, opening) = self.0.lock().extract_if(.., |(other, _)| *other == api).next()?;
         opening.join().ok()
     }
 

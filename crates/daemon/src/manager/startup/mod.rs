@@ -1,5 +1,5 @@
 //! Starts the manager: locks the home directory, finishes interrupted work, and opens and serves the
-//! clusters. The submodules open single clusters and stores, at the start or later.
+//! clusters. The submodules open individual clusters and stores, during startup or later.
 
 pub(super) mod early_stores;
 pub(crate) mod opening;
@@ -28,8 +28,9 @@ use crate::manager::faults::clock::HsmClocks;
 use crate::manager::faults::disk_space::DiskSpace;
 use crate::manager::inventory::local_stores::LocalStores;
 use crate::manager::lifecycle::deletion;
-use crate::manager::machines::{check_histories, finish_moves, open_shared, share_backups};
+use crate::manager::machines::{accept_and_check_histories, finish_moves, open_shared, share_backups};
 use crate::manager::registry::Registry;
+use crate::manager::slots::SlotUpdate;
 use crate::manager::startup::early_stores::EarlyStores;
 use crate::manager::startup::opening::{OpenError, Opened, cluster_names, open, start_service};
 use crate::manager::unavailable::UnavailableError;
@@ -37,16 +38,16 @@ use crate::manager::{ClusterManager, StartError, root_keys};
 
 /// The settings of the daemon that the manager needs at its start.
 pub(crate) struct StartOptions {
-    pub(crate) policy: BackupPolicy,
+    pub(crate) backup_policy: BackupPolicy,
     pub(crate) network: Network,
     pub(crate) hash_cost: HashCost,
     pub(crate) key_source: KeySource,
     pub(crate) config_file: PathBuf,
-    /// Whether the AWS APIs will be served, so that it pays to open their stores early.
+    /// Whether the AWS APIs will be served. If so, their stores are opened in parallel with the clusters.
     pub(crate) serves_aws: bool,
 }
 
-/// The parts of a manager that is still starting.
+/// The components of a manager that is still starting.
 ///
 /// The fields are in the reverse order of their creation. After an error they are dropped in that order, so
 /// the stores are closed before the home directory is unlocked.
@@ -86,12 +87,12 @@ impl ClusterManager {
     /// See [`ClusterManager::start`].
     pub fn start_with(
         home: &Home,
-        policy: BackupPolicy,
+        backup_policy: BackupPolicy,
         network: Network,
         hash_cost: HashCost,
     ) -> Result<Self, StartError> {
         let options = StartOptions {
-            policy,
+            backup_policy,
             network,
             hash_cost,
             key_source: KeySource::Files,
@@ -103,7 +104,7 @@ impl ClusterManager {
 
     /// Like [`ClusterManager::start`], with all settings from the daemon's configuration.
     pub(crate) fn start_configured(home: &Home, options: StartOptions) -> Result<Self, StartError> {
-        let mut startup = Startup::new(home, &options.key_source, options.policy, options.hash_cost)?;
+        let mut startup = Startup::new(home, &options.key_source, options.backup_policy, options.hash_cost)?;
 
         startup.open_shared_clusters()?;
         if options.serves_aws && startup.stores.is_none() {
@@ -113,13 +114,13 @@ impl ClusterManager {
 
         let found: Vec<_> = startup.opened.iter().map(|(name, _)| name.clone()).collect();
         let manager = startup.finish(options.network, options.config_file)?;
-        manager.take_inventory(&found);
+        manager.reconcile_inventory(&found);
         Ok(manager)
     }
 
-    /// Reconciles the inventory with the clusters whose stores the start has `found`, in any state, and logs
-    /// the unavailable clusters.
-    fn take_inventory(&self, found: &[String]) {
+    /// Reconciles the inventory (the list of what the installation must have) with what startup has found,
+    /// and logs the unavailable clusters. `found` names all clusters that have a store, even an unusable one.
+    fn reconcile_inventory(&self, found: &[String]) {
         self.add_files_to_inventory(&ListedFile::OF_AUTHORITIES);
         for service in self.clusters.all() {
             self.add_cluster_to_inventory(&service);
@@ -130,7 +131,7 @@ impl ClusterManager {
             self.remove_deleted_clusters(&stores, found);
         }
 
-        self.record_slots(false);
+        self.record_slots(SlotUpdate::RecordOnly);
         for problem in self.clusters.problems().values() {
             problem.log();
         }
@@ -143,22 +144,23 @@ impl<'a> Startup<'a> {
     fn new(
         home: &'a Home,
         key_source: &KeySource,
-        policy: BackupPolicy,
+        backup_policy: BackupPolicy,
         hash_cost: HashCost,
     ) -> Result<Self, StartError> {
         home.prepare()?;
         let lock = home.acquire_lock()?;
 
         let keys = Arc::new(root_keys::open(home, key_source)?);
-        let backups = Arc::new(Backups::open(home, &keys, policy)?);
+        let backups = Arc::new(Backups::open(home, &keys, backup_policy)?);
         let keys = root_keys::recover_lost_ring(home, &keys, &backups).map_or(keys, Arc::new);
         backups.set_keys(&keys);
 
         deletion::finish_all(home)?;
         backups.load_inventory();
 
-        // Raise the format as late as possible, because older versions can't read the home directory
-        // afterward. It must be raised before the clusters open, because each cluster records its start.
+        // Raise the home directory's format version as late as possible, because older versions of Strongroom
+        // can't read the directory afterward. It must be raised before the clusters open, though, because
+        // opening a cluster writes to its store.
         home.raise_format()?;
         backups.compare_with_inventory();
 
@@ -185,15 +187,18 @@ impl<'a> Startup<'a> {
         let keys = &self.keys;
         let inventory = self.backups.inventory();
 
+        // Leave etcd now if the last cluster was moved out of it before this start.
         leave(home, keys.first_root())?;
         self.stores = SharedStores::open(home, keys.first_root())?.map(Arc::new);
         let Some(stores) = &self.stores else { return Ok(()) };
         self.service_certificates.add_etcd(stores.settings());
-        check_histories(home, stores, inventory)?;
+        accept_and_check_histories(home, stores, inventory)?;
 
-        // Finish any rotation that a crash has interrupted, before a cluster is resealed with the new keys.
+        // Publish the key ring, in case a crash has interrupted a rotation before that step. This must happen
+        // before opening a cluster reseals it, or other machines couldn't learn of the new keys.
         if keys.changed().is_none() {
-            stores.publish_keys(keys, false)?;
+            let force = false;
+            stores.publish_keys(keys, force)?;
         }
         self.backup_follower = share_backups(&self.backups, stores)?;
 
@@ -220,15 +225,16 @@ impl<'a> Startup<'a> {
         Ok(())
     }
 
-    /// Decides from the opened clusters whether the root keys are right, and returns the key ring to use.
-    fn confirm_keys(&self) -> Arc<KeyRing> {
+    /// Decides from the opened clusters whether the root keys are right, and if so saves the key ring.
+    /// Returns the ring to use.
+    fn verify_and_save_keys(&self) -> Arc<KeyRing> {
         let needs_other_root = self.opened.iter().any(|(_, cluster)| cluster.needs_other_root());
-        let opens_data =
+        let has_decrypted_clusters =
             !needs_other_root && self.opened.iter().any(|(_, cluster)| matches!(cluster, Opened::Cluster(_)));
 
-        // A changed root key is trusted if it has opened the data.
+        // If `root.key` differs from the recorded key, trust it only if it has decrypted the clusters.
         let keys = match self.keys.trusting(self.home) {
-            Some(trusted) if opens_data => Arc::new(trusted),
+            Some(trusted) if has_decrypted_clusters => Arc::new(trusted),
             _ => Arc::clone(&self.keys),
         };
 
@@ -240,12 +246,12 @@ impl<'a> Startup<'a> {
     /// Starts the nodes of the opened clusters, and assembles the manager.
     fn finish(self, network: Network, config_file: PathBuf) -> Result<ClusterManager, StartError> {
         let home = self.home;
-        let keys = self.confirm_keys();
+        let keys = self.verify_and_save_keys();
 
         home.remove_sockets();
         let addresses = Arc::new(Addresses::open(home, network)?);
         if let Some(address) = self.stores.as_ref().and_then(|stores| own_address(stores.settings())) {
-            addresses.set_machine(address);
+            addresses.set_machine_ip(address);
         }
 
         let shared_state: Arc<SharedState> = Arc::default();

@@ -40,6 +40,7 @@ pub(crate) enum OpenError {
         path.display()
     )]
     Renamed { original: String, path: PathBuf },
+    /// The cluster should exist at this path, but doesn't.
     #[error(
         "{path} is missing, or a restore of it was interrupted. If you have moved it, stop the daemon, and restore the \
          directory and {path}.witness",
@@ -79,7 +80,8 @@ impl Opened {
 pub(crate) struct ClusterNames {
     /// The clusters that have a directory.
     pub(crate) present: Vec<String>,
-    /// The clusters whose directory is missing, although their commit marker exists.
+    /// The clusters whose directory is missing, although their commit marker (the `.witness` file beside the
+    /// directory) exists.
     pub(crate) missing: Vec<String>,
 }
 
@@ -97,15 +99,16 @@ pub(crate) fn open(
     let path = home.cluster(name);
     let started = Instant::now();
 
-    // Accepting a store or restoring a backup may change the serial number, and a crash may have kept the new
+    // The store must have the serial number that the inventory lists for the cluster. Skip that check after
+    // `strongroom store accept` or a restore: both may change the number, and a crash may have kept the new
     // number from reaching the inventory.
-    let may_be_other = accepted_marker(home, name).exists() || restoring_marker(home, name).exists();
-    let listed_serial = if may_be_other { None } else { local_stores.listed_serial(name) };
+    let may_have_new_serial = accepted_marker(home, name).exists() || restoring_marker(home, name).exists();
+    let listed_serial = if may_have_new_serial { None } else { local_stores.listed_serial(name) };
 
     let opened = open_store(&path, name, local_stores)
         .map_err(ClusterError::from)
         .and_then(|store| {
-            open_cluster(disk_space.limit(Arc::new(store), &path), keys, clocks.get(name), hash_cost)
+            open_cluster(disk_space.wrap_store(Arc::new(store), &path), keys, clocks.get(name), hash_cost)
         })
         .and_then(|cluster| skip_lost_numbers(home, name, &cluster).map(|()| cluster));
     let cluster = match opened {
@@ -132,19 +135,21 @@ pub(crate) fn open(
     Ok(Opened::Cluster(Box::new(cluster)))
 }
 
-/// After `strongroom store accept`, skips the handles and node numbers that the lost changes may have used.
+/// If the user has accepted an older state with `strongroom store accept`, skips the handles that the lost
+/// changes may have used, so that none is assigned twice.
 fn skip_lost_numbers(home: &Home, name: &str, cluster: &Cluster) -> Result<(), ClusterError> {
     let marker = accepted_marker(home, name);
     if !marker.exists() {
         return Ok(());
     }
 
-    // Skip once for each time that the store was accepted, because it may have lost the earlier skips too.
+    // Skip once for each time that the store was accepted, because the lost changes may include earlier
+    // skips.
     for _ in 0..SledStore::times_accepted(&home.cluster(name)).max(1) {
         cluster.skip_numbers()?;
     }
 
-    // If the marker stays, the next start merely skips more numbers.
+    // Ignore an error. If the marker remains, the next start merely skips more numbers.
     let _ = files::remove(&marker);
     Ok(())
 }
@@ -168,15 +173,16 @@ fn classify_error(name: &str, path: PathBuf, error: ClusterError) -> Result<Open
 fn open_store(path: &Path, name: &str, local_stores: &LocalStores) -> Result<SledStore, StoreError> {
     let store = SledStore::open(path)?;
 
-    // An empty store isn't checked here. The inventory reports such a cluster as lost, which gives a better
-    // hint.
+    // Don't check an empty store for a rollback. Such a cluster is later reported as lost, with better
+    // advice.
     if store.watch().revision() > 0 {
         local_stores.check_and_watch(Part::Cluster(name.to_owned()), &store)?;
     }
     Ok(store)
 }
 
-/// Opens a cluster with any root key of the installation, and reseals it if it has missed a rotation.
+/// Opens a cluster with the current or any previous root key. If a previous key has sealed the cluster,
+/// reseals it under the current key.
 pub(crate) fn open_cluster(
     store: Arc<dyn Store>,
     keys: &KeyRing,
@@ -212,8 +218,9 @@ pub(in crate::manager) fn start_service(
     let marker = restoring_marker(home, &name);
     let is_restored = marker.exists();
 
+    let delete_logs = false;
     let service = ClusterService::start(home, cluster, is_restored, shared_state, logs, addresses)
-        .inspect_err(|_| logs.remove_cluster(&name, false))?;
+        .inspect_err(|_| logs.remove_cluster(&name, delete_logs))?;
     if is_restored {
         // If the marker can't be removed, the next start removes it.
         let _ = files::remove(&marker);
@@ -224,14 +231,14 @@ pub(in crate::manager) fn start_service(
 /// Returns the names of all clusters in the home directory.
 pub(crate) fn cluster_names(home: &Home) -> Result<ClusterNames, HomeError> {
     let dir = home.clusters();
-    let unreadable = |error| HomeError::io("read", &dir, error);
+    let read_error = |error| HomeError::io("read", &dir, error);
 
     let mut present = Vec::new();
     let mut missing = Vec::new();
-    for entry in fs::read_dir(&dir).map_err(unreadable)? {
-        let entry = entry.map_err(unreadable)?;
+    for entry in fs::read_dir(&dir).map_err(read_error)? {
+        let entry = entry.map_err(read_error)?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        if entry.file_type().map_err(unreadable)?.is_dir() {
+        if entry.file_type().map_err(read_error)?.is_dir() {
             present.push(name);
         } else if let Some(name) = name.strip_suffix(".witness") {
             missing.push(name.to_owned());

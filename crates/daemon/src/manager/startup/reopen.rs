@@ -1,4 +1,5 @@
-//! Serves clusters that are opened after the daemon's start, and reports why a part is unavailable.
+//! Serves clusters that are opened after the daemon's start, and reports why a [`Part`] (a cluster, or the
+//! records of an AWS API) is unavailable.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ impl ClusterManager {
             Some(RecoveryHint::Retry) => true,
             // If the records are in etcd, another machine may restore them.
             Some(RecoveryHint::Restore | RecoveryHint::RestoreOrAccept) => {
-                self.stores().is_some() && !self.home.records_of(api).exists()
+                self.uses_etcd() && !self.home.records_of(api).exists()
             }
             _ => false,
         }
@@ -37,8 +38,8 @@ impl ClusterManager {
         }
     }
 
-    /// Tries again to open an unavailable cluster in the home directory. If that fails, the cluster stays
-    /// unavailable with the new error.
+    /// Tries again to open an unavailable cluster in the home directory. If opening fails, the call still
+    /// succeeds, and the cluster remains unavailable with the new error.
     pub(crate) fn reopen(&self, name: &str) -> Result<(), ManagerError> {
         let mut reservation = self.clusters.reserve_or_take_over(name)?;
         let opened = open(
@@ -60,8 +61,8 @@ impl ClusterManager {
         Ok(())
     }
 
-    /// Serves a cluster whose store is at `path`, outside the home directory. `open` opens or creates the
-    /// cluster.
+    /// Serves a cluster whose store is at `path`, outside the home directory, as a token's store is in
+    /// SoftHSM mode. `open` opens or creates the cluster.
     pub(crate) fn serve_external<E: From<ManagerError>>(
         &self,
         name: &str,
@@ -70,11 +71,19 @@ impl ClusterManager {
         open: impl FnOnce(Arc<dyn Store>, Arc<dyn Clock>) -> Result<Cluster, E>,
     ) -> Result<(), E> {
         let reservation = self.clusters.reserve(name)?;
-        let cluster = open(self.disk_space.limit(store, path), self.clocks.get(name))?;
+        let cluster = open(self.disk_space.wrap_store(store, path), self.clocks.get(name))?;
 
-        // Start the cluster as if it were restored, because it's older than its audit logs.
-        let service =
-            ClusterService::start(&self.home, cluster, true, &self.shared_state, &self.logs, &self.addresses);
+        // Start the cluster as if it were restored, so that its nodes start new audit logs. Otherwise the
+        // missing logs of an existing cluster would count as deleted.
+        let is_restored = true;
+        let service = ClusterService::start(
+            &self.home,
+            cluster,
+            is_restored,
+            &self.shared_state,
+            &self.logs,
+            &self.addresses,
+        );
         reservation.register(service.map_err(ManagerError::from)?);
         Ok(())
     }
@@ -88,8 +97,8 @@ impl ClusterManager {
         let cluster = match opened {
             Opened::Cluster(cluster) => *cluster,
             Opened::Incomplete => {
-                // Free the name only for a local cluster. In etcd, another machine may be restoring the
-                // cluster.
+                // The store has no complete cluster. Free the name if the store is local. A name in etcd
+                // remains taken, because another machine may be restoring the cluster.
                 if self.home.cluster(reservation.name()).exists() {
                     reservation.clear_unavailable();
                 }
@@ -98,7 +107,7 @@ impl ClusterManager {
             Opened::Unavailable(problem) => return Err(problem),
         };
 
-        self.protect_new_cluster(reservation.name());
+        self.end_plans_that_affect(reservation.name());
         let service = start_service(&self.home, cluster, &self.shared_state, &self.logs, &self.addresses)?;
         self.add_cluster_to_inventory(&service);
         reservation.register(service);

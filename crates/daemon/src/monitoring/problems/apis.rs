@@ -1,5 +1,5 @@
-//! Finds the problems of the AWS APIs: unusable records, failing background work, failing calls, and records
-//! that are lost from the trail.
+//! Finds the problems of the AWS APIs: unusable stores, failing background work, failing calls, and gaps in
+//! the trail (the CloudTrail-style log of AWS calls).
 
 use std::time::Instant;
 
@@ -12,7 +12,7 @@ use strongroom_monitor::Moment;
 use super::{MAX_OF_KIND, RECENT_FAILURE_WINDOW, counted, neutralize_commands, with_start_time};
 use crate::manager::ClusterManager;
 
-/// Returns a problem for each API whose records can't be used.
+/// Returns a problem for each API whose store can't be used.
 pub(super) fn unavailable(manager: &ClusterManager) -> Vec<Problem> {
     let mut problems = Vec::new();
     for api in AwsApi::ALL {
@@ -25,7 +25,7 @@ pub(super) fn unavailable(manager: &ClusterManager) -> Vec<Problem> {
 }
 
 /// Converts a problem that a service has reported about its own background work.
-pub(super) fn reported(manager: &ClusterManager, report: &ServiceProblem, about: About) -> Problem {
+pub(super) fn from_service(manager: &ClusterManager, report: &ServiceProblem, about: About) -> Problem {
     let problem = Problem::new(Severity::Warning, report.text.clone(), about).because(&report.cause);
     with_start_time(manager, problem, report.since.map(Moment::from_instant))
 }
@@ -54,8 +54,9 @@ pub(super) fn failing_calls(manager: &ClusterManager) -> Vec<Problem> {
 
 fn describe_failing_calls(api: &str, calls: &FailingCalls) -> Problem {
     let FailingCalls { operation, exception, peer, count, last, .. } = calls;
-    let is_bad = calls.is_internal() && last.elapsed() < RECENT_FAILURE_WINDOW;
-    let severity = if is_bad { Severity::Bad } else { Severity::Warning };
+    // Only a recent internal error is severe. Any other exception may be the client's own mistake.
+    let is_severe = calls.is_internal() && last.elapsed() < RECENT_FAILURE_WINDOW;
+    let severity = if is_severe { Severity::Bad } else { Severity::Warning };
 
     let text = format!("{} of {api}:{operation} failed with {}", counted(*count, "call"), exception.name);
     let message = neutralize_commands(exception.message.trim_end_matches('.'));

@@ -15,7 +15,7 @@ pub(super) fn unfinished_restore(manager: &ClusterManager) -> Option<Problem> {
     Some(Problem::of_daemon(Severity::Bad, "A restore is unfinished", marker))
 }
 
-/// Warns if scheduled backups fail, or else if the maintenance of their archives does.
+/// Warns if scheduled backups fail. If they work, warns if uploading, checking or deleting archives fails.
 pub(super) fn failing_schedule(manager: &ClusterManager) -> Option<Problem> {
     let problems = [&manager.backup_problem, &manager.archive_problem];
     let ScheduleError { since, message, .. } =
@@ -27,10 +27,10 @@ pub(super) fn failing_schedule(manager: &ClusterManager) -> Option<Problem> {
 
 /// Warns of backups whose archives are corrupt, and names the newest.
 pub(super) fn corrupt_archives(manager: &ClusterManager) -> Option<Problem> {
-    let damaged = manager.backups().damaged();
-    let (id, damage) = damaged.last()?;
+    let corrupt = manager.backups().damaged();
+    let (id, damage) = corrupt.last()?;
 
-    let text = match damaged.len() {
+    let text = match corrupt.len() {
         1 => format!("The image of {id} is damaged"),
         count => format!("The images of {count} backups are damaged, the newest is {id}"),
     };
@@ -56,7 +56,8 @@ pub(super) fn unavailable_archives(manager: &ClusterManager) -> Option<Problem> 
     Some(Problem::of_daemon(Severity::Warning, text, cause))
 }
 
-/// Warns if the newest backup of the whole installation is missing some parts.
+/// Warns if the newest backup of the whole installation is incomplete, because a cluster, an API's records or
+/// a file couldn't be read when the backup was created.
 pub(super) fn missing_parts(manager: &ClusterManager) -> Option<Problem> {
     let mut backups = manager.backups().list(None).into_iter();
     let newest = backups.rfind(|info| info.parts.is_installation && info.state == BackupState::Ready)?;

@@ -22,14 +22,15 @@ const CLUSTER_FAILURES: [ReturnCode; 7] = [
     ReturnCode::GENERAL_ERROR,
     ReturnCode::HOST_MEMORY,
 ];
-/// How long before the recorded start of a fault a call may fail, and still be attributed to the fault.
-/// Stopping a node cuts its calls off a moment before the daemon records the node's new condition.
+/// How long before the recorded start of a fault a call may fail, and still be attributed to the fault. The
+/// margin is needed because stopping a node aborts its calls a moment before the daemon records the stop.
 const ATTRIBUTION_WINDOW: Duration = Duration::from_secs(1);
 
 /// The current conditions that can make the calls of a cluster fail.
 pub(super) struct Circumstances<'a> {
     pub(super) nodes: &'a Nodes,
-    /// The plan's events that are in effect, each with its start and the sentence that names its cause.
+    /// The fault plan's events that are in effect, such as a full disk. Each has its start time, and the
+    /// sentence that names its cause.
     pub(super) events: &'a [(Event, Moment, String)],
     /// When the active plan was loaded.
     pub(super) plan_loaded: Option<Moment>,
@@ -37,7 +38,8 @@ pub(super) struct Circumstances<'a> {
 }
 
 impl<'a> Circumstances<'a> {
-    /// Returns the cause of a call that failed at `moment`, if other problems can have the same cause.
+    /// Returns the cause of a call that failed at `moment`. Returns `None` if the call matches no [`Cause`]
+    /// that it could share with other problems.
     pub(super) fn cause_of(&self, call: &ListedCall, moment: Moment) -> Option<Cause<'a>> {
         for (event, start, cause) in self.events {
             if fails_with(event, call.result) && start.since(moment) <= ATTRIBUTION_WINDOW {
@@ -46,8 +48,8 @@ impl<'a> Circumstances<'a> {
         }
 
         if let Some(line) = call.fault {
-            // The call may have been hit by an earlier plan, whose line numbers mean nothing in the active
-            // plan.
+            // A fault plan has hit the call. Ignore the line number if the call predates the active plan,
+            // because the number then refers to an earlier plan.
             if moment < self.plan_loaded? {
                 return None;
             }
@@ -59,21 +61,23 @@ impl<'a> Circumstances<'a> {
         }
 
         if matches!(call.result, ReturnCode::DEVICE_ERROR | ReturnCode::FUNCTION_FAILED) {
-            return self.fault_of_node(call, moment);
+            return self.cause_of_node_fault(call, moment);
         }
         None
     }
 
     /// Returns the cause of the fault that a call's node had at `moment`, if the node still has that fault.
-    fn fault_of_node(&self, call: &ListedCall, moment: Moment) -> Option<Cause<'a>> {
+    fn cause_of_node_fault(&self, call: &ListedCall, moment: Moment) -> Option<Cause<'a>> {
         let conditions = &self.nodes.conditions;
         let node = match call.node {
             Some(node) => conditions.get(&node)?,
-            None if self.nodes.running() == 0 => conditions.values().max_by_key(|node| node.since)?,
+            // The call has reached no node. If none is running, attribute it to the node that failed last.
+            None if self.nodes.running_count() == 0 => conditions.values().max_by_key(|node| node.since)?,
             None => return None,
         };
 
-        if node.since.is_some_and(|since| since.since(moment) > ATTRIBUTION_WINDOW) {
+        let has_started_later = node.since.is_some_and(|start| start.since(moment) > ATTRIBUTION_WINDOW);
+        if has_started_later {
             return None;
         }
         self.nodes.cause_of(node)
@@ -87,8 +91,8 @@ pub(super) fn is_wrong_login(code: ReturnCode) -> bool {
 /// Describes a group of calls that have failed with the same return code.
 pub(super) fn problem(ErrorGroup { latest, last, count, .. }: &ErrorGroup, now: Moment) -> Problem {
     let code = latest.result;
-    let is_bad = CLUSTER_FAILURES.contains(&code) && now.since(*last) < RECENT_FAILURE_WINDOW;
-    let severity = if is_bad { Severity::Bad } else { Severity::Warning };
+    let is_severe = CLUSTER_FAILURES.contains(&code) && now.since(*last) < RECENT_FAILURE_WINDOW;
+    let severity = if is_severe { Severity::Bad } else { Severity::Warning };
 
     let text = format!("{} failed with {code}", counted(*count, "call"));
     let user = latest.user.as_ref().map(|user| format!(" of {user}")).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! Merges the problems that have the same cause, so that a report names each cause only once.
+//! Merges health problems that have the same cause, so that `strongroom status` and the console name each
+//! cause only once.
 
 use std::cmp::Reverse;
 
@@ -10,18 +11,20 @@ use strongroom_monitor::Moment;
 pub(super) enum Cause<'a> {
     /// Too many nodes are down for the cluster to work.
     Outage,
-    /// The fault in this line of the active plan has hit calls.
+    /// The fault in this line of the active fault plan has hit calls.
     PlanLine(usize),
     /// A user is locked.
     LockedUser,
-    /// A command, an event of the plan or another machine. The string is the sentence that names the cause.
+    /// A command, an event of the fault plan, or something on another machine. The string is the sentence
+    /// that names the cause.
     Stated(&'a str),
 }
 
 /// A problem, along with its cause if other problems can share that cause.
 pub(super) type Symptom<'a> = (Option<Cause<'a>>, Problem);
 
-/// A [`Symptom`] whose start isn't converted into the problem's timestamp yet.
+/// A [`Symptom`] whose start time isn't stored in its [`Problem`] yet, because it must first be converted to
+/// wall-clock time.
 pub(super) struct Observation<'a> {
     pub(super) cause: Option<Cause<'a>>,
     pub(super) problem: Problem,
@@ -37,7 +40,7 @@ pub(super) fn join(mut symptoms: Vec<Symptom<'_>>) -> Vec<Problem> {
     let mut joined: Vec<Symptom<'_>> = Vec::new();
     for (cause, problem) in symptoms {
         match joined.iter_mut().find(|(known, _)| cause.is_some() && *known == cause) {
-            Some((_, worst)) => add_sentence(worst, &problem.text),
+            Some((_, most_severe)) => add_sentence(most_severe, &problem.text),
             None => joined.push((cause, problem)),
         }
     }

@@ -13,8 +13,8 @@ use crate::monitoring::certificates;
 const MIN_NOTICE_DAYS: u64 = 30;
 const MAX_NOTICE_DAYS: u64 = 365;
 
-/// Returns the problems of the certificates that belong to no cluster. Beyond [`MAX_OF_KIND`], they are only
-/// counted.
+/// Returns the problems of the certificates that belong to no cluster. The first [`MAX_OF_KIND`] are
+/// described, and one more problem counts the rest.
 pub(super) fn daemon_problems(manager: &ClusterManager) -> Vec<Problem> {
     let now = unix_seconds(manager);
     let expiries = certificates::daemon_expiries(manager);
@@ -22,25 +22,26 @@ pub(super) fn daemon_problems(manager: &ClusterManager) -> Vec<Problem> {
     let mut expiring = expiries.iter().filter_map(|expiry| problem(expiry, None, now));
     let mut problems: Vec<_> = expiring.by_ref().take(MAX_OF_KIND).collect();
 
-    let more = expiring.count() as u64;
-    if more > 0 {
-        let text = format!("Renewal is due for {}", counted(more, "more certificate"));
+    let remaining_count = expiring.count() as u64;
+    if remaining_count > 0 {
+        let text = format!("Renewal is due for {}", counted(remaining_count, "more certificate"));
         problems.push(Problem::of_daemon(Severity::Warning, text, "The metrics list all"));
     }
     problems
 }
 
-/// Returns a problem if a certificate has expired, or will soon. `now` is in seconds since 1970.
+/// Returns a problem if a certificate has expired, or will soon. `cluster` is the cluster that the
+/// certificate belongs to, if any. `now` is in seconds since 1970.
 pub(super) fn problem(expiry: &Expiry, cluster: Option<&Cluster>, now: u64) -> Option<Problem> {
     // Warn during the last fifth of the lifetime. A long-lived certificate needs more notice, because more
     // depends on it, and its operator has less practice at renewing it.
     let lifetime_days = expiry.end.saturating_sub(expiry.start) / SECONDS_PER_DAY;
-    let notice = (lifetime_days / 5).clamp(MIN_NOTICE_DAYS, MAX_NOTICE_DAYS);
+    let notice_days = (lifetime_days / 5).clamp(MIN_NOTICE_DAYS, MAX_NOTICE_DAYS);
 
     let (severity, when) = match expiry.end.checked_sub(now).map(|left| left / SECONDS_PER_DAY) {
         None => (Severity::Bad, "has expired".to_owned()),
         Some(0) => (Severity::Warning, "expires within a day".to_owned()),
-        Some(days) if days < notice => (Severity::Warning, format!("expires within {} days", days + 1)),
+        Some(days) if days < notice_days => (Severity::Warning, format!("expires within {} days", days + 1)),
         Some(_) => return None,
     };
 

@@ -1,5 +1,5 @@
-//! Finds the problems of the home directory's `client.toml`. A lost file is reported by the inventory check
-//! instead.
+//! Finds the problems of the home directory's `client.toml`. A file that is missing or can't be parsed is
+//! reported by `recovery/consistency/inventory.rs` instead.
 
 use std::path::Path;
 
@@ -11,7 +11,8 @@ use super::neutralize_commands;
 use crate::manager::ClusterManager;
 use crate::manager::inventory::listed_files::read_intact;
 
-/// Reports invalid settings in `client.toml`, or else slots that differ from those on other machines.
+/// Reports invalid settings in `client.toml`. If it has none, reports PKCS#11 slots that differ from those on
+/// other machines.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let path = manager.home().client_config();
     match Config::from_file(&path) {
@@ -26,12 +27,14 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     }
 }
 
-/// Returns a problem for each cluster in etcd that has a different slot on another machine.
+/// Returns a problem for each cluster in etcd that has a different slot on another machine. A cluster's slot
+/// is its position in `client.toml`.
 fn slot_conflicts(manager: &ClusterManager, config: Config, path: &Path) -> Vec<Problem> {
     let Some(stores) = manager.stores() else { return Vec::new() };
     let order = Vec::from_iter(config.clusters.into_iter().map(|cluster| cluster.name));
 
-    // Apply the file's order to a copy of the layout, because the daemon may not have published an edit yet.
+    // The layout in etcd lists the slots of all machines. Update a copy of it with the file's current order,
+    // because the daemon may not have published a recent edit yet.
     let mut layout = stores.layout();
     manager.layout_update(&stores, &order)(&mut layout);
     let others = manager.other_machines(&stores);

@@ -16,6 +16,7 @@ pub(super) fn rejections(clients: &Clients) -> Vec<Problem> {
     group_by_reason(clients.rejections())
 }
 
+/// Returns one problem for each reason. `rejections` must be sorted with the most recent first.
 fn group_by_reason(mut rejections: Vec<Incident>) -> Vec<Problem> {
     rejections.retain(|rejection| rejection.last.elapsed() < REJECTION_LIFETIME);
 
@@ -23,10 +24,10 @@ fn group_by_reason(mut rejections: Vec<Incident>) -> Vec<Problem> {
     while problems.len() < MAX_OF_KIND
         && let Some(Incident { peer, detail, .. }) = rejections.first().cloned()
     {
-        let alike: Vec<_> = rejections.extract_if(.., |rejection| rejection.detail == detail).collect();
-        let times = counted(alike.iter().map(|rejection| rejection.count).sum(), "time");
+        let group: Vec<_> = rejections.extract_if(.., |rejection| rejection.detail == detail).collect();
+        let times = counted(group.iter().map(|rejection| rejection.count).sum(), "time");
 
-        let (text, cause) = match alike.len() {
+        let (text, cause) = match group.len() {
             1 => (format!("A client was refused {times}"), format!("It's {peer}: {detail}")),
             clients => {
                 (format!("{clients} clients were refused {times}"), format!("The last was {peer}: {detail}"))
@@ -41,6 +42,7 @@ fn group_by_reason(mut rejections: Vec<Incident>) -> Vec<Problem> {
 /// Appends the sources of the most recent failed logins to a problem's cause. With `user`, only that user's
 /// logins are listed.
 pub(super) fn with_failed_logins(mut problem: Problem, clients: &Clients, user: Option<&str>) -> Problem {
+    // The `detail` of a failed login is the user's name.
     let sources: Vec<_> = clients
         .failed_logins()
         .into_iter()

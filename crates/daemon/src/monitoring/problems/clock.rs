@@ -1,12 +1,13 @@
-//! Warns of a system clock that has jumped ahead of the confirmed time.
+//! Warns of a system clock that has jumped ahead of the *confirmed time*. The confirmed time decides when
+//! keys and backups are deleted, and follows a jump only after a day.
 
 use strongroom_daemon_control::{Problem, Severity};
 use strongroom_model::SECONDS_PER_DAY;
 
 use crate::manager::ClusterManager;
 
-/// The smallest jump that is reported. A shorter jump usually means that the machine was turned off.
-/// Deletions wait after shorter jumps too.
+/// The smallest jump that is reported. A shorter jump usually means only that the machine was turned off, so
+/// it needs no warning, although it may postpone deletions too.
 const MIN_REPORTED_DAYS: u64 = 7;
 
 /// Returns a warning if the system clock is at least [`MIN_REPORTED_DAYS`] ahead of the confirmed time.

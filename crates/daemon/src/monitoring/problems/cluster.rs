@@ -33,8 +33,8 @@ pub(super) fn problems(
         problems.extend(certificates::problem(&expiry, Some(service.cluster()), now));
     }
 
-    let own = api_problems.iter().filter(|problem| problem.cluster == service.cluster().name());
-    problems.extend(own.map(|problem| apis::reported(manager, problem, About::Cluster)));
+    let own_api_problems = api_problems.iter().filter(|problem| problem.cluster == service.cluster().name());
+    problems.extend(own_api_problems.map(|problem| apis::from_service(manager, problem, About::Cluster)));
 
     if service.allows_daemon_wide_faults() {
         let text = "Its clients can cause faults in the whole daemon".to_owned();
@@ -49,7 +49,8 @@ pub(super) fn problems(
 /// Returns the problems of the nodes, the plan, the users and the calls, merged into one problem for each
 /// cause.
 fn fault_and_call_problems(manager: &ClusterManager, service: &ClusterService) -> Vec<Problem> {
-    let nodes = Nodes { profile: service.cluster().read(Replica::profile), conditions: service.conditions() };
+    let profile = service.cluster().read(Replica::profile);
+    let nodes = Nodes { profile, conditions: service.refresh_conditions() };
     let plan = service.interceptor().plan.read().clone();
     let events = plan.as_ref().map(|plan| plan.active_events()).unwrap_or_default();
     let mut locked = service.cluster().read(Replica::user_overview);
@@ -69,7 +70,7 @@ fn fault_and_call_problems(manager: &ClusterManager, service: &ClusterService) -
     let origin = plan.as_ref().map(|plan| plan.origin()).unwrap_or_default();
     symptoms.extend(call_symptoms(service, &circumstances, &origin));
 
-    // Report the plan itself only while no other problem mentions it.
+    // Warn that a fault plan is loaded, unless another problem already mentions the plan.
     if let Some(plan) = plan.filter(|plan| !plan.evaluator.plan().faults.is_empty())
         && !symptoms.iter().any(|symptom| matches!(symptom.cause, Some(Cause::PlanLine(_))))
         && !events.iter().any(|(event, _, cause)| is_reported(event, cause, &nodes))
@@ -85,8 +86,8 @@ fn fault_and_call_problems(manager: &ClusterManager, service: &ClusterService) -
     causes::join(timed.collect())
 }
 
-/// Describes an event of the plan. Returns `None` for events that affect nodes, which are reported with the
-/// nodes.
+/// Describes an event of the fault plan, such as a full disk. Returns `None` for an event that stops or
+/// disconnects nodes, because [`Nodes::symptoms`] reports those nodes.
 fn event_symptom((event, start, cause): &(Event, Moment, String)) -> Option<Observation<'_>> {
     let (severity, text) = match event {
         Event::FullDisk => (Severity::Bad, "The disk has no space for changes"),
@@ -101,8 +102,9 @@ fn event_symptom((event, start, cause): &(Event, Moment, String)) -> Option<Obse
     Some(Observation { cause: Some(Cause::Stated(cause)), problem, since: Some(*start) })
 }
 
-/// Returns whether some problem mentions an event. An event of nodes may have none, because a command can
-/// start a node that the plan has stopped.
+/// Returns whether some problem mentions an event. An event that affects nodes is mentioned only while it's
+/// the cause of a node's condition. That can end early, because a command can start a node that the plan has
+/// stopped.
 fn is_reported(event: &Event, cause: &str, nodes: &Nodes) -> bool {
     let affects_nodes = matches!(event, Event::Stop(_) | Event::Disconnect(_));
     !affects_nodes || nodes.conditions.values().any(|node| node.cause.as_deref() == Some(cause))
@@ -131,7 +133,7 @@ fn call_symptoms<'a>(
     let now = Moment::now();
     let mut groups =
         service.interceptor().timeline.errors(now, |call, moment| circumstances.cause_of(call, moment));
-    // The problem of a locked user already counts that user's failed logins.
+    // Drop the failed logins of locked users, because the problem about the locked user already counts them.
     groups.retain(|(cause, _)| *cause != Some(Cause::LockedUser));
 
     let mut symptoms = Vec::new();

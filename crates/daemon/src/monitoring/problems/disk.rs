@@ -14,10 +14,10 @@ const MIN_FREE_BYTES: u64 = 9 * MIB;
 /// Returns a problem if the disk that holds `path` is full or low on space. The threshold for low space is a
 /// tenth of the disk's size, but at least 16 MiB and at most 1 GiB.
 pub(super) fn problem(space: Space, path: &Path) -> Option<Problem> {
-    let warning_threshold = (space.size / 10).clamp(16 * MIB, 1024 * MIB);
-    let (severity, text) = if space.free < MIN_FREE_BYTES {
+    let warning_threshold = (space.total_bytes / 10).clamp(16 * MIB, 1024 * MIB);
+    let (severity, text) = if space.free_bytes < MIN_FREE_BYTES {
         (Severity::Bad, "The disk is full")
-    } else if space.free < warning_threshold {
+    } else if space.free_bytes < warning_threshold {
         (Severity::Warning, "The disk has little space")
     } else {
         return None;
@@ -26,7 +26,7 @@ pub(super) fn problem(space: Space, path: &Path) -> Option<Problem> {
     let cause = format!(
         "The file system of {} has {} MiB free, and changes need {}. Free some space",
         path.display(),
-        space.free / MIB,
+        space.free_bytes / MIB,
         MIN_FREE_BYTES / MIB
     );
     Some(Problem::of_daemon(severity, text, cause))
@@ -39,8 +39,12 @@ mod tests {
     #[test]
     fn warning_precedes_a_full_disk_of_any_size() {
         for (size, enough) in [(64, 16), (1000, 100), (1_000_000, 1024)] {
-            let with =
-                |free| Some(problem(Space { size: size * MIB, free: free * MIB }, Path::new("/"))?.severity);
+            let with = |free| {
+                Some(
+                    problem(Space { total_bytes: size * MIB, free_bytes: free * MIB }, Path::new("/"))?
+                        .severity,
+                )
+            };
             assert_eq!(
                 [enough, enough - 1, 8].map(with),
                 [None, Some(Severity::Warning), Some(Severity::Bad)]

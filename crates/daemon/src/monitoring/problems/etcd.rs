@@ -5,7 +5,8 @@ use strongroom_daemon_control::{Problem, Severity};
 use super::with_start_time;
 use crate::manager::ClusterManager;
 
-/// Returns a problem for each reason why stores in etcd have stopped, and one more if etcd is unreachable.
+/// Returns the problems of the stores in etcd. The stores that this daemon has stopped using are reported as
+/// one problem for each reason. One more problem is added if etcd is unreachable.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let Some(stores) = manager.stores() else { return Vec::new() };
 
@@ -14,13 +15,13 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     for service in manager.services() {
         match service.cluster().stopped() {
             Some(reason) => stopped.add_cluster(service.cluster().name(), reason),
-            None => conditions.extend(service.conditions().into_values()),
+            None => conditions.extend(service.refresh_conditions().into_values()),
         }
     }
 
     let mut problems = Vec::new();
-    for (stores, reason) in stopped.into_groups() {
-        let text = format!("The daemon has stopped serving {stores}");
+    for (store_names, reason) in stopped.into_groups() {
+        let text = format!("The daemon has stopped serving {store_names}");
         problems.push(Problem::of_daemon(Severity::Bad, text, reason));
     }
 

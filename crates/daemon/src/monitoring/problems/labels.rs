@@ -12,7 +12,7 @@ use super::neutralize_commands;
 use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 
-/// Reports token labels that several clusters in the home directory's `client.toml` share.
+/// Reports each token label that is used by several of the clusters in the home directory's `client.toml`.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let configured: Vec<_> = manager.configured_clusters().map(|cluster| cluster.name).collect();
     let mut by_label = BTreeMap::<_, Vec<&str>>::new();
@@ -26,14 +26,14 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     ambiguous.map(|(problem, hint)| Problem::of_daemon(Severity::Warning, problem, hint)).collect()
 }
 
-/// Reports labels and IDs that refer to different objects of different users. The problem describes the first
-/// collision, and counts the rest.
+/// Reports labels and IDs that several users have given to different objects. The problem describes the first
+/// such collision, and states how many there are.
 pub(super) fn object_collisions(service: &ClusterService) -> Option<Problem> {
     let collisions = service.cluster().read(Replica::name_collisions);
     let NameCollision { attribute, name, class, owners } = collisions.first()?;
 
     let owners: Vec<_> = owners.iter().map(UserName::as_str).collect();
-    let objects = match class {
+    let class_name = match class {
         ObjectClass::PublicKey => "public keys",
         ObjectClass::PrivateKey => "private keys",
         ObjectClass::SecretKey => "secret keys",
@@ -45,7 +45,7 @@ pub(super) fn object_collisions(service: &ClusterService) -> Option<Problem> {
     } else {
         format!("ID 0x{}", abbreviate(&hex(name)))
     };
-    let text = format!("{} have different {objects} with the {name}", owners.join(" and "));
+    let text = format!("{} have different {class_name} with the {name}", owners.join(" and "));
 
     let mut cause = "A client that searches by it may get the wrong one, or none. One of the owners should \
                      change it with `strongroom key set-attribute`"

@@ -1,5 +1,5 @@
-//! Finds the problems that the console, the metrics and `strongroom status` report. Each submodule checks one
-//! subject.
+//! Finds the health problems that the console, the metrics and `strongroom status` report. A [`Problem`] has
+//! a severity, a one-line text, and usually a cause with advice. Each submodule checks one subject.
 
 mod apis;
 mod audit_logs;
@@ -31,7 +31,7 @@ use crate::recovery::Consistency;
 /// Failing calls count as severe only if the last failure is more recent than this. Otherwise they are a
 /// warning.
 const RECENT_FAILURE_WINDOW: Duration = Duration::from_secs(60);
-/// The maximum number of problems of one kind that are reported, such as those about return codes or users.
+/// The maximum number of reported problems of one kind, such as failed calls or locked users.
 const MAX_OF_KIND: usize = 5;
 
 /// Returns the daemon's own problems, followed by those of each cluster. Both the clusters and each list of
@@ -90,7 +90,7 @@ fn daemon_problems(
 
     let without_cluster = api_problems.iter().filter(|problem| manager.served(&problem.cluster).is_none());
     problems.extend(
-        without_cluster.take(MAX_OF_KIND).map(|problem| apis::reported(manager, problem, About::Daemon)),
+        without_cluster.take(MAX_OF_KIND).map(|problem| apis::from_service(manager, problem, About::Daemon)),
     );
 
     problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
@@ -105,7 +105,7 @@ fn with_start_time(manager: &ClusterManager, problem: Problem, moment: Option<Mo
     }
 }
 
-/// Returns the current time as the timelines show it, in seconds since 1970.
+/// Returns the current time in seconds since 1970, by the same clock as the console's timelines.
 fn unix_seconds(manager: &ClusterManager) -> u64 {
     manager.shared_state().clock.epoch().time(Moment::now()) as u64 / 1000
 }
@@ -115,8 +115,8 @@ fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-/// Replaces the backticks in a text that a client may have chosen. Backticks mark commands to run, so the
-/// client could otherwise make the report suggest a command.
+/// Replaces the backticks in a text that a client may have chosen. In a problem's text, backticks mark
+/// commands to run, so a client could otherwise make `strongroom status` suggest any command.
 fn neutralize_commands(text: &str) -> String {
     text.replace('`', "\"")
 }

@@ -20,7 +20,7 @@ pub(super) struct Nodes {
 struct Group<'a> {
     nodes: Vec<NodeId>,
     condition: &'a Condition,
-    /// When the last of these nodes got the fault.
+    /// The latest time at which the fault started in one of these nodes.
     since: Option<Moment>,
 }
 
@@ -66,18 +66,19 @@ impl Nodes {
     }
 
     /// Returns the number of nodes that are up.
-    pub(super) fn running(&self) -> usize {
+    pub(super) fn running_count(&self) -> usize {
         self.conditions.values().filter(|node| node.state == NodeState::Running).count()
     }
 
-    /// If a cluster of several nodes has too few running to work, returns the problem's text and an optional
-    /// hint.
+    /// Detects an outage, in which too few nodes are running for the cluster to work. Returns the problem's
+    /// text and an optional hint. A cluster with a single node is exempt, so that its node is reported
+    /// instead.
     fn outage(&self) -> Option<(&'static str, Option<&'static str>)> {
         if self.conditions.len() < 2 {
             return None;
         }
 
-        match self.running() {
+        match self.running_count() {
             0 => Some(("No node is up", None)),
             1 if self.profile == Profile::CloudHsm => Some((
                 "No token key can be used",
@@ -126,6 +127,7 @@ impl Group<'_> {
 
         let others: Vec<_> = others.iter().map(|node| node.0.to_string()).collect();
         let numbers = format!("{} and {}", others.join(", "), last.0);
+        // Use the plural if the description starts with "is". Any other verb must stay in the singular.
         let text = match description.strip_prefix("is ") {
             Some(state) => format!("Nodes {numbers} are {state}"),
             None => format!("Each of nodes {numbers} {description}"),

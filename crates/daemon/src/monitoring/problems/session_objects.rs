@@ -13,22 +13,22 @@ const MIN_OBJECTS_PER_SESSION: usize = 10;
 
 /// Returns a warning if the cluster's nodes on this machine hold suspiciously many session objects.
 pub(super) fn problem(service: &ClusterService) -> Option<Problem> {
-    let mut objects = 0;
-    let mut sessions = 0;
+    let mut object_count = 0;
+    let mut session_count = 0;
     for node in service.cluster().nodes() {
         let occupancy = node.occupancy();
-        objects += occupancy.session_objects;
-        sessions += occupancy.sessions_with_state;
+        object_count += occupancy.session_objects;
+        session_count += occupancy.sessions_with_state;
     }
-    check_counts(objects, sessions)
+    check_counts(object_count, session_count)
 }
 
-fn check_counts(objects: usize, sessions: usize) -> Option<Problem> {
-    if objects < MIN_OBJECTS || objects < MIN_OBJECTS_PER_SESSION * sessions {
+fn check_counts(object_count: usize, session_count: usize) -> Option<Problem> {
+    if object_count < MIN_OBJECTS || object_count < MIN_OBJECTS_PER_SESSION * session_count {
         return None;
     }
 
-    let text = format!("The nodes hold {}", counted(objects as u64, "session object"));
+    let text = format!("The nodes hold {}", counted(object_count as u64, "session object"));
     let cause =
         "An application may leak them: each stays until C_DestroyObject, or until its session is closed";
     Some(Problem::new(Severity::Warning, text, About::Cluster).because(cause))

@@ -1,4 +1,5 @@
-//! Compares the clusters with the records of the CloudHSM API.
+//! Checks that the served clusters match the CloudHSM API's records of them. The two can differ after only
+//! one of them was restored.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +9,7 @@ use strongroom_daemon_home::AwsApi;
 use strongroom_model::is_managed_cluster;
 
 use crate::manager::ClusterManager;
+use crate::manager::apis::ClusterRecord;
 use crate::manager::unavailable::restore_command;
 
 /// How a cluster and the records of the CloudHSM API differ.
@@ -41,8 +43,8 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     problems.collect()
 }
 
-/// Returns the names of the served clusters that a customer's CA certifies, as it does all clusters of the
-/// API.
+/// Returns the names of the served clusters that are certified by a customer's own CA. All clusters of the
+/// CloudHSM API are among them.
 fn customer_certified_clusters(manager: &ClusterManager) -> Vec<String> {
     let services = manager.services().into_iter().filter(|service| service.cluster().has_customer_ca());
     services.map(|service| service.cluster().name().to_owned()).collect()
@@ -74,19 +76,19 @@ fn describe_unrecorded(name: &str, api_has_records: bool, backups: &Backups) -> 
     )
 }
 
-/// Compares the API's `records`, which say whether each cluster has HSMs, with the `running` clusters that a
-/// customer has certified.
+/// Compares the API's `records` with the `running` clusters. `exists` returns whether the daemon has a
+/// cluster in any state.
 fn mismatches<'a>(
-    records: &'a BTreeMap<String, bool>,
+    records: &'a BTreeMap<String, ClusterRecord>,
     running: impl Iterator<Item = &'a String>,
     exists: impl Fn(&str) -> bool,
 ) -> Vec<(&'a str, Mismatch)> {
     let missing = records
         .iter()
-        .filter(|(name, has_hsms)| **has_hsms && !exists(name))
+        .filter(|(name, record)| **record == ClusterRecord::WithHsms && !exists(name))
         .map(|(name, _)| (name.as_str(), Mismatch::Missing));
     let unrecorded = running
-        .filter(|name| is_managed_cluster(name) && records.get(*name) != Some(&true))
+        .filter(|name| is_managed_cluster(name) && records.get(*name) != Some(&ClusterRecord::WithHsms))
         .map(|name| (name.as_str(), Mismatch::Unrecorded));
 
     missing.chain(unrecorded).collect()
@@ -98,10 +100,13 @@ mod tests {
 
     #[test]
     fn clusters_must_have_hsms_exactly_if_they_run() {
+        use ClusterRecord::{WithHsms, WithoutHsms};
+
         let [well, missing, closed, revived, young] =
             ["a", "b", "c", "d", "e"].map(|id| format!("cluster-{}", id.repeat(11)));
-        let records = [(&well, true), (&missing, true), (&closed, false), (&revived, false)];
-        let records = records.map(|(name, has_hsms)| (name.clone(), has_hsms)).into();
+        let records =
+            [(&well, WithHsms), (&missing, WithHsms), (&closed, WithoutHsms), (&revived, WithoutHsms)];
+        let records = records.map(|(name, record)| (name.clone(), record)).into();
         let running = [well, revived.clone(), young.clone(), "own-ca".to_owned()];
         let found = mismatches(&records, running.iter(), |name| running.iter().any(|other| other == name));
         assert_eq!(

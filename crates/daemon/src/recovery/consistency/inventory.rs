@@ -1,5 +1,7 @@
-//! Compares the inventory with the files on disk. Clusters and API records that were lost before the daemon's
-//! start aren't reported here, because they are reported as unavailable.
+//! Compares the files on disk with the inventory, the list of what the installation must have.
+//!
+//! Clusters and API records that were lost before the daemon's start aren't reported here, because they are
+//! already reported as unavailable.
 
 use std::path::Path;
 
@@ -12,19 +14,20 @@ use crate::manager::unavailable::{restore_command, restore_file_command, restore
 
 pub(super) const UNUSABLE_CA: &str = "A CA of the home directory can't be used";
 
-/// Reports stores, files and backups that have disappeared or are corrupt, and a rebuilt inventory.
+/// Reports stores, files and backups that have disappeared or are corrupt. Also warns if the inventory itself
+/// was lost and had to be rebuilt.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let mut problems = Vec::new();
 
-    // Check the files before checking that the part is served. A move or a deletion removes the files last,
-    // so in this order it's never mistaken for a loss.
+    // Find the stores whose files are gone first, and only then check that they are still served. Moving or
+    // deleting a cluster removes its files last, so in this order neither is mistaken for a loss.
     for (part, file) in manager.local_stores.detached() {
         if is_served_locally(manager, &part) {
             problems.push(describe_detached_store(&part, &file));
         }
     }
 
-    // With a wrong root key, every CA would seem lost.
+    // Skip the files if the root key is wrong, because every CA would then seem lost.
     if manager.check_root_key().is_ok() {
         for (file, loss) in manager.lost_files() {
             problems.push(describe_lost_file(manager, file, loss));
@@ -63,6 +66,7 @@ fn is_served_locally(manager: &ClusterManager, part: &Part) -> bool {
     }
 }
 
+/// Describes a store whose `file` was removed or replaced while the store was open.
 fn describe_detached_store(part: &Part, file: &Path) -> Problem {
     let state = if file.exists() { "was replaced" } else { "has disappeared" };
     let hint = format!(
@@ -112,6 +116,8 @@ fn describe_lost_file(manager: &ClusterManager, file: ListedFile, loss: Loss) ->
     Problem::of_daemon(Severity::Warning, text, cause)
 }
 
+/// Describes the loss of the file from which a twin (a cluster that imitates another device) reads that
+/// device's behavior.
 fn describe_lost_twin(manager: &ClusterManager, cluster: &str, file: &Path) -> Problem {
     let hint = format!(
         "{} is missing or damaged. {} restores it, and so does the cluster's `up` line",

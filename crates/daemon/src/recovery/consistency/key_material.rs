@@ -12,14 +12,16 @@ use strongroom_daemon_home::AwsApi;
 use strongroom_model::{AttributeType, ObjectClass, Value};
 
 use crate::manager::ClusterManager;
+use crate::manager::apis::ClusterRecord;
 use crate::manager::unavailable::restore_command;
 
-/// How long a result is cached, for each key that was compared. With 100,000 keys, the total is one minute.
+/// How long a result is cached per compared key, so that a slow comparison runs rarely. With 100,000 keys,
+/// the total is one minute.
 const CACHE_TIME_PER_KEY: Duration = Duration::from_micros(600);
 /// The maximum number of keys that a problem names.
 const MAX_NAMED: usize = 10;
-/// How many bytes of a label are read, which is more than the services' labels have.
-const MAX_LABEL: usize = 256;
+/// How many bytes of a label are read. The labels that the AWS services assign are shorter.
+const MAX_LABEL_LEN: usize = 256;
 
 /// Compares records and keys, and caches the result, because the comparison reads all keys.
 #[derive(Default)]
@@ -28,7 +30,7 @@ pub(super) struct Comparison {
     cache: Mutex<Option<(Vec<Problem>, Instant)>>,
 }
 
-/// Which versions of its material a key has lost.
+/// Which versions of its material a key has lost. Each rotation of a KMS key adds a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Loss {
     All,
@@ -38,21 +40,21 @@ enum Loss {
 }
 
 impl Loss {
-    /// Classifies the loss of a key that should have `total` versions of material. Returns `None` if there is
-    /// nothing to report.
-    fn classify(lost: &[&KeyMaterial], total: usize) -> Option<Self> {
+    /// Classifies the `lost` versions of a key that should have `version_count` versions. Returns `None` if
+    /// there is nothing to report.
+    fn classify(lost: &[&KeyMaterial], version_count: usize) -> Option<Self> {
         if lost.first()?.is_imported {
             return Some(Self::Imported);
         }
-        if lost.len() == total {
+        if lost.len() == version_count {
             return Some(Self::All);
         }
         if lost.iter().any(|material| material.version == MaterialVersion::Current) {
             return Some(Self::Current);
         }
 
-        // KMS can't delete a single version, so an owner accepts its loss by rotating the key on demand.
-        // Versions that are older than an on-demand rotation are therefore not reported.
+        // Don't report versions that predate an on-demand rotation (`RotatedOnDemand`). KMS can't delete a
+        // single version, so that rotation is the only way for a key's owner to accept the loss.
         if lost.iter().any(|material| material.version == MaterialVersion::NonCurrent) {
             return Some(Self::NonCurrent);
         }
@@ -71,15 +73,15 @@ impl Comparison {
         }
 
         let mut problems = Vec::new();
-        let mut keys = 0;
+        let mut key_count = 0;
         for api in manager.hosted_services() {
             let needed = api.key_material();
-            keys += needed.len();
+            key_count += needed.len();
             problems.extend(find_missing_material(manager, &*api, needed));
             problems.extend(find_missing_records(manager, &*api));
         }
 
-        *cache = Some((problems.clone(), Instant::now() + CACHE_TIME_PER_KEY.mul_f64(keys as f64)));
+        *cache = Some((problems.clone(), Instant::now() + CACHE_TIME_PER_KEY.mul_f64(key_count as f64)));
         problems
     }
 }
@@ -105,8 +107,8 @@ fn find_missing_material(
         return Vec::new();
     }
 
-    // Read the records again. The service may have deleted keys in the meantime, and it deletes the records
-    // first.
+    // Read the records again, so that a key which the service has just deleted isn't reported. The service
+    // deletes a key's record before its material, so such a key no longer has a record.
     let mut by_key = BTreeMap::<_, Vec<_>>::new();
     for material in api.key_material() {
         by_key.entry((material.cluster.clone(), material.arn.clone())).or_default().push(material);
@@ -166,7 +168,7 @@ fn hint(manager: &ClusterManager, cluster: &str) -> String {
             manager.home().cluster(cluster).display()
         );
     }
-    if manager.api_clusters().is_some_and(|known| known.get(cluster) == Some(&false)) {
+    if manager.api_clusters().is_some_and(|known| known.get(cluster) == Some(&ClusterRecord::WithoutHsms)) {
         return "It has no HSMs: call CreateHsm, or move the key store to a cluster from its backup"
             .to_owned();
     }
@@ -199,7 +201,7 @@ fn keys_in(manager: &ClusterManager, cluster: &str) -> Option<HashSet<(String, S
         return if is_unavailable { None } else { Some(HashSet::new()) };
     };
 
-    // Copy the references first, because commits wait while the state is being read.
+    // Only copy the `Arc`s under the lock, because commits wait while the state is being read.
     let objects: Vec<_> = service
         .cluster()
         .read(|state| state.objects_after(None).map(|(_, object)| Arc::clone(object)).collect());
@@ -211,7 +213,7 @@ fn keys_in(manager: &ClusterManager, cluster: &str) -> Option<HashSet<(String, S
             continue;
         }
 
-        let label = key.label(MAX_LABEL).into_owned();
+        let label = key.label(MAX_LABEL_LEN).into_owned();
         if let Some((_, Value::Bytes(id))) =
             key.shown_attributes().find(|(name, _)| *name == AttributeType::ID)
         {

@@ -1,6 +1,6 @@
-//! Checks that the passwords which the installation keeps still work: the saved passwords, those of KMS key
-//! stores, and that of the XKS proxy. The check compares hashes instead of logging in, so it can't lock a
-//! user out.
+//! Checks that the passwords stored by the installation still work: those in `secrets.json`, those of KMS key
+//! stores, and that of the external key store (XKS) proxy. The check compares hashes instead of logging in,
+//! so it can't lock a user out.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -24,7 +24,8 @@ pub(super) struct Verifier {
     results: Mutex<HashMap<Vec<u8>, bool>>,
 }
 
-/// One check of all passwords. Only the results that it uses are kept for the next round.
+/// One check of all passwords. It copies the results that it uses from `earlier` to `results`, so that
+/// outdated ones are evicted.
 struct Round<'a> {
     manager: &'a ClusterManager,
     earlier: HashMap<Vec<u8>, bool>,
@@ -124,6 +125,7 @@ impl Round<'_> {
         let Some(service) = self.manager.served(cluster) else { return Verdict::Unknown };
         let Some(hash) = service.cluster().password_hash(role, user) else { return Verdict::NoUser };
 
+        // The zero byte separates the hash from the password.
         let key = digest(Hash::Sha256, &[hash.as_bytes(), &[0], given]);
         let is_right = match self.earlier.get(&key) {
             Some(is_right) => *is_right,

@@ -20,7 +20,7 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     for service in manager.services() {
         problems.extend(name_conflict(service.cluster(), &stores, &layout, &others));
         if !others.is_empty() {
-            problems.extend(on_one_machine(service.cluster()));
+            problems.extend(single_machine_warning(service.cluster()));
         }
     }
     problems
@@ -52,23 +52,25 @@ fn name_conflict(
 }
 
 /// Warns if all nodes of a cluster in etcd are on one machine, although the installation has several.
-fn on_one_machine(cluster: &Cluster) -> Option<Problem> {
+fn single_machine_warning(cluster: &Cluster) -> Option<Problem> {
     let name = cluster.name();
-    // The APIs place the nodes of their clusters themselves, and no application uses a hidden cluster.
+    // Skip the clusters of the AWS APIs, which place their nodes themselves. Also skip hidden clusters,
+    // because they have no PKCS#11 slot, and so no application uses them.
     if !cluster.is_shared() || cluster.is_hidden() || AwsApi::of_cluster(name).is_some() {
         return None;
     }
 
     let other_machines = BTreeSet::from_iter(cluster.other_nodes().iter().map(|node| node.daemon));
     let has_local_nodes = !cluster.own_nodes().is_empty();
-    let place = match other_machines.len() {
+    let where_to_add = match other_machines.len() {
         0 if has_local_nodes => "on another machine",
         1 if !has_local_nodes => "here",
         _ => return None,
     };
 
     let text = format!("All nodes of cluster {name} are on one machine");
-    let cause =
-        format!("The cluster stops with that machine. Run `strongroom node add --cluster {name}` {place}");
+    let cause = format!(
+        "The cluster stops with that machine. Run `strongroom node add --cluster {name}` {where_to_add}"
+    );
     Some(Problem::of_daemon(Severity::Warning, text, cause))
 }

@@ -1,6 +1,6 @@
-//! Checks that the parts of an installation agree, although a restore can bring them back from different
-//! times: clusters, the records of the AWS APIs, key stores, saved passwords, backups, root keys and
-//! machines.
+//! Checks that the components of an installation agree with each other: clusters, the records of the AWS
+//! APIs, key stores, saved passwords, backups, root keys and machines. They can disagree because each can be
+//! restored from a different backup.
 //!
 //! Each restore ends with this check, and `strongroom status` shows its result. Every problem comes with a
 //! hint on how to fix it.
@@ -16,7 +16,8 @@ use strongroom_daemon_control::Problem;
 
 use crate::manager::ClusterManager;
 
-/// The consistency check. It caches its expensive results, because the console runs the check every second.
+/// The consistency check. It caches the results of its slow steps, because the console runs the check every
+/// second.
 #[derive(Default)]
 pub(crate) struct Consistency {
     key_material: key_material::Comparison,

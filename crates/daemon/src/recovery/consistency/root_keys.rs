@@ -1,4 +1,5 @@
-//! Finds the problems of the root keys, and of the home directory's CAs, which the root keys seal.
+//! Finds the problems of the root keys (`root.key` and `maker.key`), which encrypt all clusters and backups.
+//! Also checks the home directory's CAs, whose key files the root keys encrypt too.
 
 use std::fs;
 
@@ -12,7 +13,7 @@ use crate::manager::quarantine::are_keys_linked;
 
 const KEYS_WITH_DATA: &str = "Root keys are still stored with the data";
 
-/// Returns the problems of the root keys. A wrong `root.key` is reported alone.
+/// Returns the problems of the root keys. If `root.key` is wrong, returns only that problem.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let mut problems = Vec::new();
     match manager.changed_key() {
@@ -47,14 +48,14 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
 
 /// Warns of backups that are encrypted under root keys which the daemon doesn't have.
 fn unreadable_backups(manager: &ClusterManager) -> Option<Problem> {
-    let (count, next) = manager.backups().under_other_keys();
+    let (count, later_backup) = manager.backups().under_other_keys();
     let text = match count {
         0 => return None,
         1 => "A backup needs root keys that the daemon lacks".to_owned(),
         count => format!("{count} backups need root keys that the daemon lacks"),
     };
 
-    let source = next.map_or_else(|| "--file FILE".to_owned(), |id| format!("--id {id}"));
+    let source = later_backup.map_or_else(|| "--file FILE".to_owned(), |id| format!("--id {id}"));
     let hint = format!(
         "If keyring.json was lost, `strongroom backup restore {source} --only files` brings the former keys back from a \
          later backup. If the keys are lost, delete the backups that `strongroom backup verify` refuses"
@@ -77,8 +78,8 @@ fn copies_of_external_keys(manager: &ClusterManager) -> Option<Problem> {
     Some(Problem::of_daemon(Severity::Warning, KEYS_WITH_DATA, hint))
 }
 
-/// Warns if a quarantine has copies of root keys that the home directory only links to. Earlier versions of
-/// the daemon made such copies.
+/// Warns if the home directory's key files are symbolic links, but a directory in `replaced/` has real copies
+/// of the keys. Earlier versions of the daemon made such copies.
 fn copies_of_linked_keys(manager: &ClusterManager) -> Option<Problem> {
     let home = manager.home();
     if !are_keys_linked(home, &manager.keys()) {

@@ -20,6 +20,7 @@ pub enum RestorePlanError {
         choices.iter().map(|choice| format!("--cluster {choice}")).collect::<Vec<_>>().join(" or ")
     )]
     NoSource { name: String, choices: Vec<String> },
+    /// The backup's cluster has the name of an unavailable cluster, but not its serial number.
     #[error(
         "the backup has another cluster than the one here that is named {name}: its serial number is {in_backup}, not \
          {here}. Use the backup that `strongroom status` names, or add --replace to put the other cluster in its place. \
@@ -30,6 +31,7 @@ pub enum RestorePlanError {
         "this backup is from before Strongroom 0.3, and doesn't have its cluster's name: add --name NAME"
     )]
     NoName,
+    /// The data to be replaced is unavailable, but probably intact. The string explains how to recover it.
     #[error("{0}. A restore would lose its latest changes: if you want that, add --replace")]
     Intact(String),
     #[error(
@@ -46,6 +48,7 @@ pub enum RestorePlanError {
          then run `strongroom store move`. Nothing was changed"
     )]
     OtherKeysInEtcd,
+    /// The restore needs other root keys, but the daemon's keys come from an external source.
     #[error("{0}")]
     FixedKeys(String),
     #[error("{0}")]

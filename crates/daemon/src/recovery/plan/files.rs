@@ -1,4 +1,5 @@
-//! Decides which CAs and configuration files a restore writes. A working file is never overwritten.
+//! Decides which CAs and configuration files a restore writes. A file that is in use is never simply
+//! overwritten: it's kept, or merged with the backup's version.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,14 +19,15 @@ const INACTIVE_EXTENSION: &str = "restored.toml";
 pub(in crate::recovery) struct FilePlan {
     /// The CAs, `client.toml` and `secrets.json`.
     pub(in crate::recovery) listed: BTreeMap<ListedFile, Blob>,
-    /// The twins' files, keyed by their paths relative to the home directory.
+    /// The files that describe the devices which clusters imitate (*twins*), keyed by their paths relative to
+    /// the home directory.
     pub(in crate::recovery) twins: BTreeMap<String, Blob>,
     /// `config.toml`.
     pub(in crate::recovery) config: Option<Blob>,
     /// Copies of configuration files that aren't activated, for the user to review.
     pub(in crate::recovery) inactive: Vec<(PathBuf, Blob)>,
     /// The address at which to serve the AWS APIs.
-    pub(super) aws: Option<SocketAddr>,
+    pub(super) aws_address: Option<SocketAddr>,
     pub(super) warnings: Vec<String>,
 }
 
@@ -41,7 +43,7 @@ impl<'a> Planner<'a> {
         }
 
         files.twins = self.archive.twins.clone();
-        files.twins.retain(|name, _| !self.home.existing.contains(&self.home.path.join(name)));
+        files.twins.retain(|name, _| !self.home.existing_paths.contains(&self.home.path.join(name)));
 
         self.add_authorities(plan, &mut files);
         self.add_aws_address(&mut files);
@@ -50,8 +52,8 @@ impl<'a> Planner<'a> {
         files
     }
 
-    /// Returns the content of an existing file, unless the plan quarantines the file with the previous root
-    /// keys.
+    /// Returns the content of a file that exists in the home directory. Returns `None` if the restore will
+    /// move the file away, which it does when it replaces the root keys of the whole installation.
     pub(super) fn existing_file(self, plan: &Plan, file: ListedFile) -> Option<&'a Blob> {
         if plan.keys == KeyStep::Adopt && !plan.is_single {
             return None;
@@ -60,7 +62,8 @@ impl<'a> Planner<'a> {
     }
 
     fn add_authorities(self, plan: &Plan, files: &mut FilePlan) {
-        // If no cluster stays, nothing relies on the CAs that this home directory has created.
+        // The existing CAs may be replaced only if the restore leaves none of the served clusters in place,
+        // because those clusters may rely on them.
         let are_in_use = !plan.untouched(self.home).is_empty();
 
         for file in ListedFile::OF_AUTHORITIES {
@@ -81,10 +84,10 @@ impl<'a> Planner<'a> {
 
     /// Restores the address of the AWS APIs. An address that other machines can reach needs `--all-settings`.
     fn add_aws_address(self, files: &mut FilePlan) {
-        let Some(address) = self.archive.aws else { return };
+        let Some(address) = self.archive.aws_address else { return };
 
         if self.request.all_settings || address.ip().is_loopback() {
-            files.aws = Some(address);
+            files.aws_address = Some(address);
         } else {
             files
                 .warnings
@@ -137,7 +140,8 @@ impl<'a> Planner<'a> {
 
         let path = home.paths().config();
         let filtered = settings::filter_daemon_config(original);
-        let is_configured = home.config.is_some() || home.existing.contains(&path);
+        let is_configured = home.config.is_some() || home.existing_paths.contains(&path);
+        // A file that equals the filtered content was written by an earlier restore, so it may be replaced.
         let is_from_restore = home.config_file == path && home.config.as_ref() == Some(&filtered.content);
         if is_configured && !is_from_restore {
             let copy = path.with_extension(INACTIVE_EXTENSION);
@@ -148,14 +152,15 @@ impl<'a> Planner<'a> {
             ));
             files.inactive.push((copy, original.clone()));
 
-            // The backup's address may have relied on credentials that the current configuration doesn't
-            // have.
-            files.aws = None;
+            // Don't serve the AWS APIs at the backup's address. That may have been safe only with the
+            // credentials in the backup's configuration, which isn't activated.
+            files.aws_address = None;
             return;
         }
 
         let has_key_command = filtered.withheld.iter().any(|name| name == "root_keys");
-        let has_key_files = plan.keys == KeyStep::Adopt || home.existing.contains(&home.paths().root_key());
+        let has_key_files =
+            plan.keys == KeyStep::Adopt || home.existing_paths.contains(&home.paths().root_key());
         if self.request.all_settings && has_key_command && has_key_files {
             files.warnings.push(format!(
                 "The configuration gets the root keys from a command, but the restore puts them into {}: delete \

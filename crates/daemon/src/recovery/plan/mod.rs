@@ -3,8 +3,9 @@
 //! A restore fills in what is missing or corrupt, and keeps what works. The same command can therefore set up
 //! a new machine, repair one part, or continue after a crash.
 //!
-//! `selection.rs` chooses the parts, and `placement.rs` decides what each cluster replaces. `root_keys.rs`
-//! and `files.rs` add the root keys and the files. `summary.rs` and `warnings.rs` describe the result.
+//! `selection.rs` chooses the *parts* to restore (clusters, the records of an AWS API, or the configuration
+//! files), and `placement.rs` decides what each cluster replaces. `root_keys.rs` and `files.rs` add the root
+//! keys and the files. `summary.rs` and `warnings.rs` describe the result.
 
 mod error;
 mod files;
@@ -37,7 +38,7 @@ pub(super) struct Plan {
     pub(super) is_single: bool,
     pub(super) keys: KeyStep,
     pub(super) clusters: Vec<ClusterStep>,
-    /// Empty clusters that aren't in the backup, and are quarantined along with the previous root keys.
+    /// Empty clusters that aren't in the backup, and are moved away along with the previous root keys.
     pub(super) displaced: Vec<String>,
     /// The APIs whose records are restored.
     pub(super) apis: Vec<AwsApi>,
@@ -46,10 +47,10 @@ pub(super) struct Plan {
     pub(super) files: FilePlan,
     /// The parts of the archive that already work in the installation, and stay as they are.
     pub(super) kept: Vec<Part>,
-    /// The entries to add to the inventory, such as parts that the archive is missing. Those parts then count
-    /// as lost in this installation too.
+    /// The entries to add to the inventory (the list of what the installation must have), such as parts that
+    /// the archive is missing. Those parts are then reported as lost in this installation too.
     pub(super) expected: Inventory,
-    /// Clusters of the CloudHSM API that aren't restored, because the archive has an outdated state of them.
+    /// Clusters of the CloudHSM API that aren't restored, because their state in the archive is outdated.
     pub(super) skipped: Vec<(String, Skip)>,
 }
 
@@ -58,7 +59,8 @@ pub(super) struct Plan {
 pub(super) enum KeyStep {
     #[default]
     Keep,
-    /// The installation adds the backup's previous keys to its key ring, which may change its very first key.
+    /// The installation adds the backup's previous keys to its key ring. `changes_first` is true if one of
+    /// them becomes the ring's first (oldest) key.
     Merge { changes_first: bool },
     /// The installation replaces its root keys with those of the backup.
     Adopt,
@@ -73,7 +75,7 @@ pub(super) struct ClusterStep {
     pub(super) occupant: Occupant,
 }
 
-/// What has the name of a restored cluster before the restore.
+/// What occupies the name of a cluster before that cluster is restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Occupant {
     Nothing,
@@ -153,26 +155,28 @@ impl Plan {
 }
 
 impl ClusterStep {
-    /// Returns the label that the token gets.
+    /// Returns the label that the token will have.
     fn label<'a>(&'a self, archive: &'a ArchiveInfo) -> &'a str {
         self.options.label.as_ref().unwrap_or(&archive.clusters[self.index].label)
     }
 }
 
 impl Planner<'_> {
-    /// Rejects a restore that would fill the disk before it's complete. A store takes up to three times the
-    /// size of its records, and needs a reserve for each commit.
+    /// Rejects a restore that would fill the disk before it's complete.
     fn check_space(self, plan: &Plan) -> Result<(), RestorePlanError> {
-        let parts = plan.restored().len() as u64;
-        let bytes = if plan.apis.is_empty() {
-            plan.clusters.iter().map(|step| self.archive.clusters[step.index].bytes).sum()
+        let part_count = plan.restored().len() as u64;
+        let data_bytes = if plan.apis.is_empty() {
+            plan.clusters.iter().map(|step| self.archive.clusters[step.index].size_bytes).sum()
         } else {
-            self.archive.bytes
+            self.archive.size_bytes
         };
-        let needed = 3 * bytes + (4 * bytes).min(32 * MIB) + (16 + parts) * MIB;
+
+        // A store takes up to three times the size of its records, and needs a reserve for each commit.
+        let reserve_bytes = (4 * data_bytes).min(32 * MIB) + (16 + part_count) * MIB;
+        let needed = 3 * data_bytes + reserve_bytes;
 
         match self.home.free_bytes {
-            Some(free) if parts > 0 && free < needed => {
+            Some(free) if part_count > 0 && free < needed => {
                 Err(RestorePlanError::NoSpace { home: self.home.path.clone(), needed, free })
             }
             _ => Ok(()),

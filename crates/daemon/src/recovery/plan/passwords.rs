@@ -16,8 +16,8 @@ impl Planner<'_> {
         let mut restored = if plan.has_files { backup.clone() } else { SavedPasswords::default() };
         for step in &plan.clusters {
             let name = &step.options.name;
-            // A clone gets no saved passwords, unless they have to replace those of an earlier cluster with
-            // its name.
+            // A clone (a cluster that isn't restored in place) receives the backup's passwords only if they
+            // must replace those of an earlier cluster with its name.
             if (step.options.is_in_place || existing.get(name).is_some())
                 && let Some(secrets) = backup.get(&self.archive.clusters[step.index].name)
             {
@@ -26,23 +26,23 @@ impl Planner<'_> {
         }
 
         let mut merged = merge(existing.clone(), &restored, |cluster, role, user| {
-            self.is_right(plan, cluster, role, user)
+            self.will_accept(plan, cluster, role, user)
         });
 
-        // A restored cluster has the approval keys from its backup, so they replace any that were saved
-        // since.
+        // A restored cluster verifies quorum approvals with the keys from the time of its backup, so the
+        // backup's saved approval keys replace any that were saved since.
         for (cluster, secrets) in restored.clusters().filter(|(cluster, _)| plan.step(cluster).is_some()) {
             for (officer, key) in &secrets.approval_keys {
                 merged.set_approval_key(cluster, officer, Some(key.clone()));
             }
         }
 
-        // A lost file is restored even if it has no entries.
+        // Write the file if it has changed. Also write a file that was lost, even if it has no entries.
         if merged != existing || (plan.has_files && file.is_none()) { Some(merged.to_file()) } else { None }
     }
 
     /// Returns whether a cluster will accept a password after the restore.
-    fn is_right(self, plan: &Plan, cluster: &str, role: Role, user: &UserSecret) -> bool {
+    fn will_accept(self, plan: &Plan, cluster: &str, role: Role, user: &UserSecret) -> bool {
         let hashes = match plan.step(cluster) {
             Some(step) => Some(&self.archive.clusters[step.index].password_hashes),
             None => self.home.password_hashes.get(cluster),
@@ -51,7 +51,8 @@ impl Planner<'_> {
             return false;
         };
 
-        // The cost only pads the duration of a failed check, and no client can time this check.
+        // The cost argument only pads the duration of a failed check. No client can time this check, so use
+        // the lowest cost.
         password::verify(user.password.as_bytes(), hash, HashCost::Fast)
     }
 }

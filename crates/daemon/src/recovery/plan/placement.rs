@@ -1,4 +1,7 @@
-//! Decides what a restored cluster replaces, and which serial number, nodes and label it gets.
+//! Decides what a restored cluster replaces, and which serial number, nodes and label it receives.
+//!
+//! A cluster that is restored *in place* keeps its serial number, by which applications know it. Otherwise
+//! it's a *clone*, with a new serial number.
 
 use strongroom_cluster::RestoreOptions;
 use strongroom_daemon_control::ClusterSelection;
@@ -16,15 +19,19 @@ impl Planner<'_> {
     ) -> Result<Option<Occupant>, RestorePlanError> {
         let name = &cluster.name;
         let Some(ExistingCluster::Served(served)) = self.home.clusters.get(name) else {
-            return self.occupant_of(name, cluster, false).map(Some);
+            let has_other_source = false;
+            return self.occupant_of(name, cluster, has_other_source).map(Some);
         };
 
-        let gains_objects = served.objects == 0 && cluster.objects > 0;
-        if served.lineage.is_related(&cluster.lineage) && !(gains_objects && self.request.replace) {
+        // Keep the same cluster or a clone of it. The exception is an empty one that the user wants to
+        // replace with a backup that has objects.
+        let gains_objects = served.object_count == 0 && cluster.object_count > 0;
+        let replaces_empty = gains_objects && self.request.replace;
+        if served.lineage.is_related(&cluster.lineage) && !replaces_empty {
             return Ok(None);
         }
 
-        if served.objects > 0 {
+        if served.object_count > 0 {
             return Err(RestorePlanError::OtherData(format!("a cluster {name} with objects")));
         }
 
@@ -51,19 +58,20 @@ impl Planner<'_> {
         if served.is_shared {
             return Err(RestorePlanError::InEtcd(name.to_owned()));
         }
-        if served.objects > 0 {
-            return Err(RestorePlanError::HasObjects { name: name.to_owned(), objects: served.objects });
+        if served.object_count > 0 {
+            return Err(RestorePlanError::HasObjects { name: name.to_owned(), objects: served.object_count });
         }
         Ok(())
     }
 
-    /// Returns what a cluster replaces when it's restored as `name`, which the caller has found to be
-    /// replaceable. `is_chosen` is set if the user has explicitly named another cluster as the source.
+    /// Returns what a cluster replaces when it's restored as `name`. The caller must have checked that a
+    /// served cluster with that name may be replaced. `has_other_source` is true if the user has explicitly
+    /// chosen to restore a cluster with a different name.
     pub(super) fn occupant_of(
         self,
         name: &str,
         cluster: &BackedUpCluster,
-        is_chosen: bool,
+        has_other_source: bool,
     ) -> Result<Occupant, RestorePlanError> {
         match self.home.clusters.get(name) {
             None => return Ok(Occupant::Nothing),
@@ -71,12 +79,12 @@ impl Planner<'_> {
             Some(ExistingCluster::Unavailable(problem)) => self.check_not_intact(problem)?,
         }
 
-        if is_chosen {
+        if has_other_source {
             return Ok(Occupant::Namesake);
         }
 
         let Some(here) = conflicting_serial(self.home, name, cluster) else { return Ok(Occupant::Damaged) };
-        if self.insists() {
+        if self.may_replace_unavailable() {
             return Ok(Occupant::Namesake);
         }
 
@@ -84,17 +92,18 @@ impl Planner<'_> {
         Err(RestorePlanError::Namesake { name: name.to_owned(), here: here.to_owned(), in_backup })
     }
 
-    /// Fails if an unavailable part can be recovered without any loss, unless the user insists on the
-    /// restore.
+    /// Fails if unavailable data can be recovered without any loss, unless the user has agreed to replace it.
     pub(super) fn check_not_intact(self, problem: &DataState) -> Result<(), RestorePlanError> {
         match problem {
-            DataState::Intact(advice) if !self.insists() => Err(RestorePlanError::Intact(advice.clone())),
+            DataState::Intact { advice } if !self.may_replace_unavailable() => {
+                Err(RestorePlanError::Intact(advice.clone()))
+            }
             _ => Ok(()),
         }
     }
 
-    /// Returns the options that restore a cluster as `name` with its previous nodes. Under its own name, the
-    /// cluster also keeps its serial number, which applications know.
+    /// Returns the options that restore a cluster as `name` with its previous nodes. The restore is in place
+    /// if `name` is the cluster's own name, and no other cluster has its serial number.
     pub(super) fn own_options(self, cluster: &BackedUpCluster, name: &str) -> RestoreOptions {
         let inventory = &self.home.inventory;
         let mut others = inventory.clusters.keys().filter(|other| *other != name);
@@ -135,21 +144,22 @@ impl Planner<'_> {
             return selection.label.clone();
         }
 
-        // If a working token has the same label, applications that select it by label would find two tokens.
+        // If a working token already has the backup's label, use the clone's name as its label. Otherwise
+        // applications that select a token by label would find two.
         let is_taken =
             self.home.served().any(|(name, served)| name != selection.name && served.label == cluster.label);
         if is_taken { Some(selection.name.clone()) } else { None }
     }
 
-    /// Returns whether the user has agreed to replace unavailable parts, in this request or in an interrupted
+    /// Returns whether the user has agreed to replace unavailable data, in this request or in an interrupted
     /// restore.
-    fn insists(self) -> bool {
+    fn may_replace_unavailable(self) -> bool {
         self.request.replace || self.home.interrupted.is_some()
     }
 }
 
-/// Returns the nodes that a cluster had most recently. The inventory is preferred, because it can be newer
-/// than the archive.
+/// Returns the nodes that a cluster had most recently. The installation's own list of clusters (the
+/// inventory) is preferred, because it can be newer than the archive.
 pub(super) fn previous_nodes<'a>(home: &'a HomeState, name: &str, cluster: &'a BackedUpCluster) -> &'a [u16] {
     if let Some(listed) = home.inventory.clusters.get(name)
         && !listed.nodes.is_empty()
@@ -160,12 +170,13 @@ pub(super) fn previous_nodes<'a>(home: &'a HomeState, name: &str, cluster: &'a B
     &cluster.nodes
 }
 
-/// Returns the serial number of the inventory's cluster `name`, if that is a different cluster than
-/// `cluster`.
+/// If the installation expects a different cluster than `cluster` under `name`, returns that cluster's serial
+/// number.
 fn conflicting_serial<'a>(home: &'a HomeState, name: &str, cluster: &BackedUpCluster) -> Option<&'a str> {
     let serial = home.inventory.serial(name)?;
 
-    // A cluster of the CloudHSM API is identified by its name, which is an ID that is never used twice.
+    // Ignore the serial number of a cluster of the CloudHSM API. Its name identifies it, because that name is
+    // an ID that is never used twice.
     if is_managed_cluster(name) || serial == cluster.lineage.serial {
         return None;
     }

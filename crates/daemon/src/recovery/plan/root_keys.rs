@@ -1,4 +1,8 @@
 //! Decides which root keys the home directory has after a restore.
+//!
+//! The root keys encrypt all clusters and backups. A backup of this installation can only add previous keys
+//! to its key ring (a *merge*). A backup of another installation replaces the keys (an *adoption*), provided
+//! that no data needs the current ones.
 
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::OtherKeysError;
@@ -8,17 +12,18 @@ use super::{KeyStep, Plan, Planner, RestorePlanError};
 use crate::recovery::inputs::ExistingCluster;
 
 impl Planner<'_> {
-    /// Sets the plan's root keys, and the empty clusters that are quarantined along with the current keys.
+    /// Sets the plan's root keys, and the empty clusters that are moved away along with the current keys.
     pub(super) fn choose_root_keys(self, plan: &mut Plan) -> Result<(), RestorePlanError> {
         if self.archive.has_own_keys {
-            plan.keys = self.merge(plan)?;
+            plan.keys = self.keep_or_merge(plan)?;
             return Ok(());
         }
 
-        // A single cluster can be resealed under the current keys instead, so its restore never displaces
-        // another.
+        // For a single cluster, keep the current keys unless adopting the backup's affects nothing else. That
+        // cluster can be re-encrypted under the current keys instead.
         let displaced = self.displaced_by_adoption(plan);
-        if plan.is_single && displaced != Ok(Vec::new()) {
+        let affects_nothing_else = displaced.as_ref().is_ok_and(Vec::is_empty);
+        if plan.is_single && !affects_nothing_else {
             return Ok(());
         }
 
@@ -28,33 +33,34 @@ impl Planner<'_> {
     }
 
     /// Decides whether the installation adds previous root keys from one of its own backups to its key ring.
-    fn merge(self, plan: &Plan) -> Result<KeyStep, RestorePlanError> {
+    fn keep_or_merge(self, plan: &Plan) -> Result<KeyStep, RestorePlanError> {
         let home = self.home;
         if !home.keys.has_unknown_previous_keys {
             return Ok(KeyStep::Keep);
         }
 
-        // Restoring one cluster must not force a restart of the other clusters.
+        // A merge can require a restart of the daemon. Skip it when restoring one cluster, so that the other
+        // clusters aren't interrupted.
         if plan.is_single && (home.uses_etcd || home.served().next().is_some()) {
             return Ok(KeyStep::Keep);
         }
 
-        // The names of all records in etcd depend on the first key.
-        if home.keys.has_other_first_key && home.uses_etcd {
+        // With etcd, the ring's first key must not change, because the names of all records depend on it.
+        if home.keys.merge_changes_first_key && home.uses_etcd {
             return Err(RestorePlanError::OtherKeysInEtcd);
         }
-        Ok(KeyStep::Merge { changes_first: home.keys.has_other_first_key })
+        Ok(KeyStep::Merge { changes_first: home.keys.merge_changes_first_key })
     }
 
     /// Checks that nothing of value needs the current root keys. Returns the empty clusters that would be
-    /// quarantined along with those keys.
+    /// moved away along with those keys.
     fn displaced_by_adoption(self, plan: &Plan) -> Result<Vec<String>, RestorePlanError> {
         let home = self.home;
         if home.uses_etcd {
             return Err(RestorePlanError::OtherKeysInEtcd);
         }
 
-        if let Some(source) = &home.keys.fixed_source {
+        if let Some(source) = &home.keys.conflicting_source {
             return Err(RestorePlanError::FixedKeys(OtherKeysError::External(source.clone()).to_string()));
         }
 
@@ -68,7 +74,7 @@ impl Planner<'_> {
             let ExistingCluster::Served(served) = cluster else {
                 return Err(RestorePlanError::OtherData(part.to_string()));
             };
-            if served.objects > 0 || plan.kept.contains(&part) {
+            if served.object_count > 0 || plan.kept.contains(&part) {
                 return Err(RestorePlanError::OtherData(format!("a cluster {name} under another root key")));
             }
             displaced.push(name.clone());

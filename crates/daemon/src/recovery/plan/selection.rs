@@ -1,11 +1,13 @@
-//! Chooses the clusters and API records that a restore brings back.
+//! Chooses the *parts* that a restore brings back: clusters, the records of AWS APIs, and configuration
+//! files.
 
 use strongroom_daemon_control::{ClusterSelection, Part, Selection};
 use strongroom_daemon_home::{AwsApi, Inventory, ListedCluster};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
 use super::{ClusterStep, Plan, Planner, RestorePlanError, Skip};
-use crate::recovery::inputs::{ExistingCluster, ExistingRecords};
+use crate::manager::apis::ClusterRecord;
+use crate::recovery::inputs::{BackedUpRecords, ExistingCluster, ExistingRecords};
 
 impl Planner<'_> {
     /// Returns a plan with the selected parts. Its root keys and files aren't chosen yet.
@@ -58,12 +60,13 @@ impl Planner<'_> {
         }
         plan.kept.extend(kept_apis);
 
+        // An empty plan means that the archive doesn't contain the requested part.
         if let Some(part) = only
             && plan == Plan::default()
         {
             return Err(RestorePlanError::NotInImage(part.to_string()));
         }
-        Ok(Plan { expected: self.expected(only), ..plan })
+        Ok(Plan { expected: self.expected_parts(only), ..plan })
     }
 
     /// Selects the cluster of KMS or Private CA, together with the service's records, which must match it.
@@ -88,7 +91,7 @@ impl Planner<'_> {
     fn select_single_cluster(self, selection: &ClusterSelection) -> Result<Plan, RestorePlanError> {
         self.check_replaceable(&selection.name)?;
 
-        let index = self.source(selection)?;
+        let index = self.source_index(selection)?;
         let cluster = &self.archive.clusters[index];
         let occupant = self.occupant_of(&selection.name, cluster, has_other_source(selection))?;
 
@@ -98,7 +101,7 @@ impl Planner<'_> {
 
     /// Returns the index of the archive's cluster that is restored as `name`. If several clusters qualify,
     /// fails rather than guessing.
-    fn source(
+    fn source_index(
         self,
         ClusterSelection { name, source, .. }: &ClusterSelection,
     ) -> Result<usize, RestorePlanError> {
@@ -122,8 +125,8 @@ impl Planner<'_> {
             return Err(not_in_archive(name));
         };
 
-        // A user who names a cluster that has had keys wants those keys back, and not the keys of another
-        // cluster.
+        // Don't fall back on the archive's only cluster if a cluster with the requested name has had keys.
+        // The user wants those keys back, and not the keys of another cluster.
         let has_had_keys = matches!(self.home.clusters.get(name), Some(ExistingCluster::Unavailable(_)))
             || self.archive.missing_parts.clusters.contains_key(name);
         if has_had_keys || choices.len() > 1 {
@@ -137,22 +140,22 @@ impl Planner<'_> {
         match self.home.apis.get(&api) {
             Some(ExistingRecords::Unavailable(problem)) => self.check_not_intact(problem).map(|()| true),
             Some(ExistingRecords::WithData) => Ok(false),
-            None => Ok(self.archive.apis[&api]),
+            None => Ok(self.archive.apis[&api] == BackedUpRecords::WithData),
         }
     }
 
     /// Returns why a cluster of the CloudHSM API must not be restored from this archive. A cluster without
     /// HSMs exists only in its newest backup, which an older archive must not override.
     ///
-    /// `is_repair` is set if the user is repairing a part, and hasn't chosen to return to the archive's point
-    /// in time.
+    /// `is_repair` is true if the restore only repairs a part, as opposed to returning the cluster to the
+    /// archive's point in time on purpose.
     fn reason_to_skip(self, name: &str, is_repair: bool) -> Option<Skip> {
         let existing = self.home.clusters.get(name);
         if !is_managed_cluster(name) || matches!(existing, Some(ExistingCluster::Served(_))) {
             return None;
         }
 
-        if existing.is_none() && self.home.api_clusters.get(name) == Some(&false) {
+        if existing.is_none() && self.home.api_clusters.get(name) == Some(&ClusterRecord::WithoutHsms) {
             return Some(Skip::Deleted);
         }
 
@@ -162,10 +165,11 @@ impl Planner<'_> {
         None
     }
 
-    /// Returns the parts that the inventory must list after the restore, even if they aren't restored.
-    fn expected(self, only: Option<&Part>) -> Inventory {
-        // If this installation created the backup, its own inventory is more accurate: it may have given up
-        // the missing parts since.
+    /// Returns the entries to add to the inventory, the list of what the installation must have. They include
+    /// parts that aren't restored, so that their absence is reported.
+    fn expected_parts(self, only: Option<&Part>) -> Inventory {
+        // Add nothing if this installation created the backup. Its own inventory is more accurate, because
+        // the user may have accepted the loss of the missing parts since.
         if self.home.entry_of(self.archive).is_some() {
             return Inventory::default();
         }
@@ -193,9 +197,10 @@ impl Planner<'_> {
             inventory.clusters.insert(cluster.name.clone(), listed);
         }
 
-        inventory
-            .apis
-            .extend(self.archive.apis.iter().filter(|(_, has_data)| **has_data).map(|(api, _)| *api));
+        let with_data =
+            self.archive.apis.iter().filter(|(_, records)| **records == BackedUpRecords::WithData);
+        inventory.apis.extend(with_data.map(|(api, _)| *api));
+        // The inventory lists only the APIs whose records are in the home directory.
         if self.home.uses_etcd {
             inventory.apis.clear();
         }

@@ -11,8 +11,10 @@ use strongroom_daemon_home::{ClientFile, Home};
 use strongroom_model::Blob;
 use toml::{Table, Value};
 
-/// The settings in `client.toml` that commands write for a cluster in etcd.
-const SHARED_KEYS: [&str; 2] = ["ca_file", "servers"];
+/// The settings in `client.toml` that Strongroom's commands write themselves for a cluster in etcd.
+const GENERATED_KEYS: [&str; 2] = ["ca_file", "servers"];
+/// The section name that stands for the top level of `config.toml`.
+const TOP_LEVEL: &str = "";
 
 /// A configuration file without the settings that a restore withholds.
 #[derive(Debug, PartialEq)]
@@ -41,11 +43,11 @@ pub(super) fn filter_daemon_config(file: &Blob) -> Filtered {
     config.retain(|name, value| match value {
         Value::Table(section) if ["aws", "audit", "backups", "network"].contains(&name) => {
             section.retain(|key, value| {
-                keep(is_harmless(name, key, value), &format!("{name}.{key}"), &mut withheld)
+                keep_or_withhold(is_harmless(name, key, value), &format!("{name}.{key}"), &mut withheld)
             });
             true
         }
-        value => keep(is_harmless("", name, value), name, &mut withheld),
+        value => keep_or_withhold(is_harmless(TOP_LEVEL, name, value), name, &mut withheld),
     });
 
     let content = if withheld.is_empty() { file.clone() } else { config.to_string().into_bytes().into() };
@@ -60,28 +62,32 @@ pub(super) fn filter_client_config(content: &Blob, clusters: &[String], sockets:
         file.remove_other_keys().iter().map(|key| strongroom_text::abbreviate(key)).collect();
     let names = file.slots();
 
-    // Find the socket directories of the backed-up home directory. The table of a deleted cluster, which
-    // stays in the file to keep the slots in place, names them too, and needs no warning.
+    // Find the socket directories of the home directory that was backed up. Sockets in them are redirected
+    // without a warning. That also covers the table of a deleted cluster, which remains in the file so that
+    // the later slots don't shift.
     let in_archive = names.iter().enumerate().filter(|(_, name)| clusters.contains(name));
-    let previous: Vec<_> = in_archive.flat_map(|(slot, _)| file.socket_directories(slot)).collect();
+    let previous_directories: Vec<_> =
+        in_archive.flat_map(|(slot, _)| file.socket_directories(slot)).collect();
 
     for (slot, name) in names.iter().enumerate() {
         let directories = file.socket_directories(slot);
         if directories.is_empty() || directories.iter().any(|directory| directory != sockets) {
-            let is_local = directories.iter().all(|directory| previous.contains(directory));
-            keep(is_local, &format!("nodes of {name}"), &mut withheld);
+            let was_in_home = directories.iter().all(|directory| previous_directories.contains(directory));
+            keep_or_withhold(was_in_home, &format!("nodes of {name}"), &mut withheld);
             file.set_nodes(slot, sockets, &[&sockets.join(format!("{name}-0.sock"))]);
         }
 
-        // Drop the servers of a cluster in etcd without a warning, because the command writes them again.
+        // Drop the generated settings of a cluster in etcd without a warning, because the `strongroom`
+        // command writes them again.
         if clusters.contains(name) && file.has_own_anchor(slot) {
-            for key in SHARED_KEYS {
+            for key in GENERATED_KEYS {
                 file.unset(slot, key);
             }
         }
 
         for (key, value) in file.settings(slot) {
-            if !keep(is_harmless_for_clients(&key, &value), &format!("{key} of {name}"), &mut withheld) {
+            let is_harmless = is_harmless_for_clients(&key, &value);
+            if !keep_or_withhold(is_harmless, &format!("{key} of {name}"), &mut withheld) {
                 file.unset(slot, &key);
             }
         }
@@ -102,8 +108,8 @@ pub(super) fn add_withheld(content: &Blob, backup: &Blob) -> Option<(Blob, Vec<S
         let Some(slot) = file.slot_of(name) else { continue };
         let present = file.settings(slot);
         for (key, value) in backup.settings(backup_slot) {
-            let is_from_command = backup.has_own_anchor(backup_slot) && SHARED_KEYS.contains(&key.as_str());
-            if !present.contains_key(&key) && !is_harmless_for_clients(&key, &value) && !is_from_command {
+            let is_generated = backup.has_own_anchor(backup_slot) && GENERATED_KEYS.contains(&key.as_str());
+            if !present.contains_key(&key) && !is_harmless_for_clients(&key, &value) && !is_generated {
                 file.copy_setting(slot, &key, &backup, backup_slot);
                 added.push(strongroom_text::abbreviate(&format!("{key} of {name}")));
             }
@@ -113,13 +119,14 @@ pub(super) fn add_withheld(content: &Blob, backup: &Blob) -> Option<(Blob, Vec<S
     if added.is_empty() { None } else { Some((file.to_bytes().into(), added)) }
 }
 
-/// Returns whether the daemon may activate a setting. `section` is empty at the top level.
+/// Returns whether a setting in `config.toml` may be activated.
 fn is_harmless(section: &str, key: &str, value: &Value) -> bool {
     let default = BackupPolicy::default();
     match (section, key) {
-        ("", "log") | ("network", "enabled" | "addresses" | "port") => true,
-        ("", "fault_plans" | "insecure_fast_password_hashes") | ("network", "tls12") => is_off(value),
-        ("", "metrics") => value.get("listen").is_none_or(is_loopback),
+        (TOP_LEVEL, "log") | ("network", "enabled" | "addresses" | "port") => true,
+        (TOP_LEVEL, "fault_plans" | "insecure_fast_password_hashes") | ("network", "tls12") => is_off(value),
+        (TOP_LEVEL, "metrics") => value.get("listen").is_none_or(is_loopback),
+        // With 0, audit records never expire.
         ("audit", "retention_days") => is_within(value, 0..=0),
         ("backups", "every_hours") => is_within(value, 1..=default.every_hours),
         ("backups", "retention_days") => is_within(value, default.retention_days..=u32::MAX),
@@ -149,8 +156,9 @@ fn is_harmless_for_clients(key: &str, value: &serde_json::Value) -> bool {
     }
 }
 
-/// Returns `is_harmless`, and adds the name of a setting that isn't harmless to `withheld`.
-fn keep(is_harmless: bool, name: &str, withheld: &mut Vec<String>) -> bool {
+/// Returns whether to keep a setting, which is `is_harmless`. Otherwise adds the setting's name to
+/// `withheld`.
+fn keep_or_withhold(is_harmless: bool, name: &str, withheld: &mut Vec<String>) -> bool {
     if !is_harmless {
         withheld.push(strongroom_text::abbreviate(name));
     }

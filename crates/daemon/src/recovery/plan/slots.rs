@@ -1,12 +1,14 @@
-//! Merges a backup's `client.toml` with the existing file. A table's position in the file is its cluster's
-//! slot.
+//! Merges a backup's `client.toml` with the existing file. The file has a table for each cluster, whose
+//! position is that cluster's PKCS#11 slot.
 
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::ClientFile;
 use strongroom_model::Blob;
 
 /// Returns the merged content, and a warning for each cluster whose slot changes. Returns `None` if the file
-/// stays as it is. `is_recreated` is set if a command has written the existing file in place of a lost one.
+/// needs no change, or the backup's file can't be parsed.
+///
+/// `is_recreated` is true if a command has written the existing file in place of a lost one.
 pub(super) fn merge(
     existing: Option<&Blob>,
     is_recreated: bool,
@@ -17,8 +19,8 @@ pub(super) fn merge(
     let existing = existing.and_then(|content| ClientFile::parse(content).ok()).unwrap_or_default();
     let is_restored = |name: &String| restored.contains(&Part::Cluster(name.clone()));
 
-    // An earlier restore of some of the backup's clusters has written the existing file, and more clusters
-    // follow.
+    // If the existing file has only clusters from the backup, and this restore adds more of them, assume that
+    // an earlier, partial restore has written the file. The backup's slots then take precedence.
     let is_partial_restore = existing.slots().iter().all(|name| backup.slot_of(name).is_some())
         && backup.slots().iter().any(|name| is_restored(name) && existing.slot_of(name).is_none());
 

@@ -1,5 +1,5 @@
-//! Describes what a plan restores, what it loses, and which deleted things it revives. A dry run and the real
-//! restore print the same summary.
+//! Describes a plan for the user: which parts (clusters and API records) it restores, what it loses, and what
+//! it brings back that was deleted after the backup. A dry run and the real restore print the same summary.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ use super::{ClusterStep, KeyStep, Occupant, Plan, Skip};
 use crate::recovery::inputs::{ArchiveInfo, HomeState};
 
 impl Plan {
-    /// Returns the report that the restore will have, without executing anything.
+    /// Returns the report for the user, without executing anything.
     pub(in crate::recovery) fn report(&self, archive: &ArchiveInfo, home: &HomeState) -> Restored {
         Restored {
             plan: self.summary(archive, home),
@@ -20,7 +20,7 @@ impl Plan {
             warnings: self.warnings(archive, home),
             has_other_keys: !archive.has_own_keys && self.keys != KeyStep::Adopt,
             needs_restart: self.needs_restart(home),
-            aws: self.files.aws,
+            aws: self.files.aws_address,
             client_config: self.files.listed.get(&ListedFile::ClientConfig).cloned(),
             secrets: self.files.listed.get(&ListedFile::SavedPasswords).cloned(),
         }
@@ -57,7 +57,7 @@ impl Plan {
 
             let label = step.label(archive).to_owned();
             summary.cluster =
-                Some(PlannedCluster { label, nodes: step.options.nodes.len(), objects: source.objects });
+                Some(PlannedCluster { label, nodes: step.options.nodes.len(), objects: source.object_count });
         }
         summary
     }
@@ -80,16 +80,17 @@ impl Plan {
     }
 
     fn needs_restart(&self, home: &HomeState) -> bool {
-        // An interrupted restore may have written the configuration.
+        // The daemon reads its configuration only at startup. An interrupted restore may already have written
+        // that file, so continuing one needs a restart too.
         if self.files.config.is_some() || (home.interrupted.is_some() && !self.is_single) {
             return true;
         }
 
-        // Running clusters keep using the previous first root key until the daemon restarts.
+        // If the key ring's first key changes, running clusters need a restart to switch to the new one.
         self.keys == KeyStep::Merge { changes_first: true } && !self.untouched(home).is_empty()
     }
 
-    /// Lists the data that the restore discards or quarantines.
+    /// Lists the data that the restore discards or moves away.
     fn lost(&self, home: &HomeState) -> Vec<String> {
         let mut lost = Vec::new();
         if let Some(clusters) = self.name_clusters(|step| step.options.is_in_place) {
@@ -121,7 +122,7 @@ impl Plan {
         lost
     }
 
-    /// Lists the parts of which a newer backup has a later state.
+    /// Lists the restored parts for which a newer backup exists.
     fn in_newer_backups(&self, archive: &ArchiveInfo, home: &HomeState) -> Vec<String> {
         let mut lost = Vec::new();
         for step in self.clusters.iter().filter(|step| step.options.is_in_place) {

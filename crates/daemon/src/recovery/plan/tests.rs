@@ -7,7 +7,10 @@ use strongroom_daemon_control::{
 use strongroom_daemon_home::{ListedCluster, ListedFile};
 
 use super::*;
-use crate::recovery::inputs::{BackedUpCluster, DataState, ExistingCluster, ExistingRecords, KeyComparison};
+use crate::manager::apis::ClusterRecord;
+use crate::recovery::inputs::{
+    BackedUpCluster, BackedUpRecords, DataState, ExistingCluster, ExistingRecords, KeyComparison,
+};
 
 const MANAGED: &str = "cluster-aaaaaaaaaaa";
 
@@ -22,7 +25,7 @@ fn image(clusters: &[&str]) -> ArchiveInfo {
         lineage: lineage(name),
         nodes: vec![0, 2],
         next_node: 3,
-        objects: 1,
+        object_count: 1,
         label: (*name).to_owned(),
         ..BackedUpCluster::default()
     };
@@ -41,7 +44,12 @@ fn served(serial: &str, objects: u64) -> ExistingCluster {
 }
 
 fn working(serial: &str, objects: u64) -> ServedCluster {
-    ServedCluster { lineage: lineage(serial), label: serial.to_owned(), objects, is_shared: false }
+    ServedCluster {
+        lineage: lineage(serial),
+        label: serial.to_owned(),
+        object_count: objects,
+        is_shared: false,
+    }
 }
 
 const fn damaged() -> ExistingCluster {
@@ -149,7 +157,7 @@ fn named_restore_takes_no_source_silently() {
 #[test]
 fn restore_replaces_only_what_has_nothing_to_lose() {
     let image = image(&["pay"]);
-    let intact = ExistingCluster::Unavailable(DataState::Intact("advice".to_owned()));
+    let intact = ExistingCluster::Unavailable(DataState::Intact { advice: "advice".to_owned() });
     let shared = ExistingCluster::Served(ServedCluster { is_shared: true, ..working("other", 0) });
     let over = |former| format!("pay in place over {former}");
     // The results are for everything and for the named cluster, each without and with --replace.
@@ -184,7 +192,8 @@ fn image_without_names_keeps_the_serial_number_only_once() {
 
 #[test]
 fn api_cluster_never_comes_back_over_its_newest_backup() {
-    let image = ArchiveInfo { apis: [(AwsApi::CloudHsm, true)].into(), ..image(&[MANAGED]) };
+    let image =
+        ArchiveInfo { apis: [(AwsApi::CloudHsm, BackedUpRecords::WithData)].into(), ..image(&[MANAGED]) };
     let mut home = HomeState { backups: vec![later_backup(MANAGED)], ..HomeState::default() };
     home.apis.insert(AwsApi::CloudHsm, ExistingRecords::Unavailable(DataState::Corrupt));
     for selection in [Selection::Everything, Selection::Only(Part::Api(AwsApi::CloudHsm))] {
@@ -194,10 +203,10 @@ fn api_cluster_never_comes_back_over_its_newest_backup() {
     }
 
     home.apis.insert(AwsApi::CloudHsm, ExistingRecords::WithData);
-    home.api_clusters.insert(MANAGED.to_owned(), false);
+    home.api_clusters.insert(MANAGED.to_owned(), ClusterRecord::WithoutHsms);
     assert_eq!(plan(&image, &home, &Selection::Everything, false).unwrap().skipped[0].1, Skip::Deleted);
     // With HSMs in its record it's missing, and the user has chosen this point in time.
-    home.api_clusters.insert(MANAGED.to_owned(), true);
+    home.api_clusters.insert(MANAGED.to_owned(), ClusterRecord::WithHsms);
     let summary = plan(&image, &home, &Selection::Everything, false).unwrap().report(&image, &home).plan;
     assert_eq!(summary.restored, [Part::Cluster(MANAGED.to_owned())]);
     assert!(summary.lost.iter().any(|lost| lost.contains("backup-later")), "{summary:?}");
@@ -208,7 +217,8 @@ fn root_keys_are_adopted_only_if_nothing_needs_the_present_ones() {
     let image = ArchiveInfo { has_own_keys: false, ..image(&["default"]) };
     let with_records =
         HomeState { apis: [(AwsApi::Kms, ExistingRecords::WithData)].into(), ..HomeState::default() };
-    let fixed_keys = KeyComparison { fixed_source: Some("a command".to_owned()), ..KeyComparison::default() };
+    let fixed_keys =
+        KeyComparison { conflicting_source: Some("a command".to_owned()), ..KeyComparison::default() };
     // The results are whether everything, and whether the named cluster, adopts them.
     for (home, of_everything, of_named) in [
         (home(&[]), true, true),
@@ -230,7 +240,10 @@ fn root_keys_are_adopted_only_if_nothing_needs_the_present_ones() {
 
 #[test]
 fn service_cluster_comes_with_its_records_unless_they_work() {
-    let image = ArchiveInfo { apis: [(AwsApi::Kms, true)].into(), ..image(&["default", "aws-kms"]) };
+    let image = ArchiveInfo {
+        apis: [(AwsApi::Kms, BackedUpRecords::WithData)].into(),
+        ..image(&["default", "aws-kms"])
+    };
     let cluster = Part::Cluster("aws-kms".to_owned());
     let mut home = HomeState::default();
     let restored =
@@ -276,8 +289,8 @@ fn cluster_gets_its_former_nodes_or_a_warning() {
 
 #[test]
 fn named_restore_needs_space_only_for_its_cluster() {
-    let mut image = ArchiveInfo { bytes: 100 * MIB, ..image(&["large", "small"]) };
-    image.clusters[0].bytes = image.bytes;
+    let mut image = ArchiveInfo { size_bytes: 100 * MIB, ..image(&["large", "small"]) };
+    image.clusters[0].size_bytes = image.size_bytes;
     let home = HomeState { free_bytes: Some(20 * MIB), ..HomeState::default() };
 
     assert_eq!(outcome(&image, &home, &named("large", None), false), "NoSpace");

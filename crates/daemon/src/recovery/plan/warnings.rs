@@ -1,4 +1,5 @@
-//! Warns where the result of a restore differs from the original, and of what the user must do afterward.
+//! Builds the warnings of a restore: how its result differs from the original, and what the user must do
+//! afterward.
 
 use std::collections::BTreeMap;
 
@@ -23,6 +24,7 @@ impl Plan {
             );
         }
 
+        // Restoring an API's records sets the clock for deletions back to the backup's time.
         if !self.apis.is_empty() && is_jump(archive.created.min(home.confirmed_time), home.now) {
             let warning = "For 24 hours, deletions go by the backup's time. Cancel those that you no longer want, then \
                            run `strongroom clock confirm`";
@@ -78,16 +80,16 @@ fn cluster_warnings(step: &ClusterStep, archive: &ArchiveInfo, home: &HomeState)
     let cluster = &archive.clusters[step.index];
     let mut warnings = Vec::new();
 
-    let previous = previous_nodes(home, name, cluster).len();
-    let nodes = step.options.nodes.len();
-    if step.options.is_in_place && previous > 0 && previous != nodes {
+    let previous_count = previous_nodes(home, name, cluster).len();
+    let new_count = step.options.nodes.len();
+    if step.options.is_in_place && previous_count > 0 && previous_count != new_count {
         warnings.push(format!(
-            "The number of nodes of cluster {name} changes from {previous} to {nodes}: --nodes sets it"
+            "The number of nodes of cluster {name} changes from {previous_count} to {new_count}: --nodes sets it"
         ));
     }
 
     let fast_hashes = cluster.password_hashes.values().filter(|hash| HashCost::Secure.exceeds(hash)).count();
-    if fast_hashes > 0 && !home.has_fast_hashes {
+    if fast_hashes > 0 && !home.has_fast_password_hashes {
         warnings.push(format!(
             "The backup of {name} is of a temporary cluster, and {fast_hashes} of its users have insecure fast password \
              hashes until their next login"

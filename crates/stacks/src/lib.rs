@@ -10,8 +10,8 @@
 //! - `native`, the address within the binary in hexadecimal, and the binary's path
 //! - `python` or `java`, the line number, the function, and the source file
 //!
-//! The file of a crash starts with an extra line that has the signal's number. `explore` resolves native
-//! addresses to symbols afterward, so that the application doesn't have to load any code for that.
+//! A crash's file starts with an extra line that has the signal's number. `explore` resolves native addresses
+//! to symbols afterward, so that the application doesn't have to load any code for that.
 
 #[cfg(target_os = "linux")]
 mod linux;
@@ -23,10 +23,11 @@ pub use linux::{save, set_up, take_breakpoint, trap};
 pub const VARIABLE: &str = "STRONGROOM_STACKS";
 /// The prefix of the file with the stack of a crash. The process ID follows the prefix.
 pub const CRASH_PREFIX: &str = "crash-";
-/// The prefix of the empty file that a process creates if its exit code isn't 0. The process ID follows.
+/// The prefix of the empty file that a process creates if its exit code isn't 0. The process ID follows the
+/// prefix.
 pub const FAILED_PREFIX: &str = "failed-";
-/// The prefix of the empty file with which `explore` requests a breakpoint. The fault's line in the plan
-/// follows.
+/// The prefix of the empty file with which `explore` requests a breakpoint at a fault. The fault's line
+/// number in the fault plan follows the prefix.
 pub const BREAKPOINT_PREFIX: &str = "breakpoint-";
 
 /// Does nothing, because `explore` runs only on Linux.

@@ -1,4 +1,4 @@
-//! Stops a debugger at the call that a fault hits.
+//! Stops a debugger at the call that an injected fault hits, when `strongroom explore` replays a finding.
 
 use std::ptr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,8 +9,10 @@ use super::DIRECTORY;
 use super::crash::current_action;
 use crate::BREAKPOINT_PREFIX;
 
-/// Reports whether `explore` has requested a breakpoint for the fault on this line of the plan. Returns true
-/// at most once in a process, because an outage also hits all later calls.
+/// Reports whether `explore` has requested a breakpoint for the fault on this line of the fault plan.
+///
+/// Returns true at most once in a process. Otherwise a fault that hits all later calls, such as an outage,
+/// would stop the debugger at each of them.
 pub fn take_breakpoint(fault_line: u64) -> bool {
     static IS_TAKEN: AtomicBool = AtomicBool::new(false);
 
@@ -19,7 +21,7 @@ pub fn take_breakpoint(fault_line: u64) -> bool {
     is_requested && !IS_TAKEN.swap(true, Ordering::Relaxed)
 }
 
-/// Stops an attached debugger, and does nothing to a process without one.
+/// Stops an attached debugger. Has no effect on a process that isn't being debugged.
 ///
 /// This works by raising `SIGTRAP` while the signal is ignored. A tracer still sees an ignored signal
 /// (ptrace(2)).

@@ -1,8 +1,11 @@
 //! Saves the stack of a process that is killed by a fatal signal.
 //!
 //! Without this record, only the parent process would learn of the crash, and scripts and servers don't pass
-//! that information on. The code runs in a signal handler, so only [`python_frames`] may allocate. Walking
-//! the stack takes the dynamic linker's lock (`dl_iterate_phdr`), so it isn't strictly async-signal-safe.
+//! that information on to `strongroom explore`.
+//!
+//! The code runs in a signal handler, so it must not allocate. [`python_frames`] is the one exception.
+//! Walking the stack takes the dynamic linker's lock (`dl_iterate_phdr`), so it isn't strictly
+//! async-signal-safe.
 
 use std::ffi::{c_int, c_void};
 use std::fs::File;
@@ -35,7 +38,8 @@ pub(crate) fn install_handlers() {
     let previous_actions = PREVIOUS_ACTIONS.get_or_init(|| FATAL_SIGNALS.map(current_action));
 
     for (signal, mut action) in FATAL_SIGNALS.into_iter().zip(*previous_actions) {
-        // The JVM uses the other signals in normal operation, and raises `SIGABRT` after a real crash.
+        // In a JVM, handle only `SIGABRT`. The JVM uses the other signals in normal operation, and raises
+        // `SIGABRT` after a real crash.
         if action.sa_sigaction == SIG_IGN || (has_jvm && signal != libc::SIGABRT) {
             continue;
         }
@@ -87,7 +91,8 @@ extern "C" fn handle_signal(signal: c_int, info: *mut siginfo_t, context: *mut c
         }
     }
 
-    // A handler that can't deal with the signal, such as Rust's, restores the default action and returns.
+    // A handler that can't deal with the signal, such as Rust's, restores the default action and returns. The
+    // process then dies when it repeats the faulting instruction, so save the stack now.
     if current_action(signal).sa_sigaction == SIG_DFL {
         save_crash(signal);
     }
@@ -130,6 +135,7 @@ fn create_crash_file() -> Option<File> {
 /// Reading the frames isn't async-signal-safe. It therefore happens last, and an alarm kills the process if
 /// the interpreter blocks.
 fn python_frames() -> Option<Vec<u8>> {
+    // `python::frames` only needs the innermost native frames, so a full buffer may cut off the others.
     let mut buffer = Cursor::new([0_u8; 2048]);
     native::write_frames(&mut buffer);
     let length = buffer.position() as usize;
@@ -142,5 +148,7 @@ fn python_frames() -> Option<Vec<u8>> {
         libc::alarm(PYTHON_TIMEOUT_SECONDS);
     }
 
+    // Skip the C library's frames, such as the signal trampoline, so that the first frame is the one that
+    // crashed.
     python::frames(innermost_frames.filter(|line| !line.contains("/libc.so")))
 }

@@ -1,6 +1,6 @@
 //! Records that a process exited with a nonzero exit code.
 //!
-//! If a script succeeds although one of its programs reported an error, `explore` uses this record to blame
+//! If a script succeeds although one of its programs failed, `strongroom explore` uses this record to blame
 //! the script instead of the program.
 
 use std::ffi::{c_int, c_void};

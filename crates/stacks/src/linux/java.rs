@@ -53,7 +53,7 @@ struct LineNumberEntry {
 }
 
 /// Calls the function at a position in an interface's table. Each argument is written as `value => C type`.
-/// Evaluates to `None` if the function returns an error code.
+/// Evaluates to `Some(())` on success, and to `None` if the function returns an error code.
 macro_rules! call {
     ($interface:expr, $position:expr, $($argument:expr => $type:ty),*) => {{
         type Function = unsafe extern "C" fn(Interface, $($type),*) -> i32;
@@ -73,7 +73,7 @@ fn jvm_library() -> *mut c_void {
     unsafe { libc::dlopen(c"libjvm.so".as_ptr(), libc::RTLD_LAZY | libc::RTLD_NOLOAD) }
 }
 
-/// Returns the lines for the current thread's Java frames, or `None` if it has none.
+/// Returns the current thread's Java frames as lines for a stack file, or `None` if it has no Java frames.
 pub(crate) fn frames() -> Option<Vec<u8>> {
     let [vm, jvmti] = interfaces()?;
     let mut frames = [FrameInfo { method: null_mut(), location: 0 }; MAX_FRAMES];
@@ -83,7 +83,9 @@ pub(crate) fn frames() -> Option<Vec<u8>> {
     // SAFETY: A `JavaVM` and a JVMTI environment are valid on all threads, the argument types are those of
     // `jvmti.h` and `jni.h`, and `frames` has capacity for the `MAX_FRAMES` entries that are requested.
     unsafe {
-        call!(jvmti, GET_STACK_TRACE, null_mut() => Handle, 0 => i32, MAX_FRAMES as i32 => i32,
+        let current_thread = null_mut();
+        let start_depth = 0;
+        call!(jvmti, GET_STACK_TRACE, current_thread => Handle, start_depth => i32, MAX_FRAMES as i32 => i32,
             frames.as_mut_ptr() => *mut FrameInfo, &raw mut count => *mut i32)?;
         call!(vm, GET_ENV, &raw mut jni => *mut Interface, JNI_VERSION_1_2 => i32)?;
     }
@@ -96,8 +98,8 @@ pub(crate) fn frames() -> Option<Vec<u8>> {
             let Some(class) = declaring_class(jvmti, frame.method) else { continue };
             // A frame that can't be described is skipped.
             let _ = write_frame(jvmti, *frame, class, &mut lines);
-            // The JVM would keep the reference until the native method returns, and one native method can
-            // make any number of PKCS#11 calls.
+            // Release the reference now, or references would pile up. The JVM only releases them when the
+            // native method returns, and one native method can make any number of PKCS#11 calls.
             delete_local_ref(jni, class);
         }
     }
@@ -185,9 +187,10 @@ unsafe fn write_frame(jvmti: Interface, frame: FrameInfo, class: Handle, lines: 
             jvmti,
             &|out| call!(jvmti, GET_CLASS_SIGNATURE, class => Handle, out => StringOut, unused => StringOut),
         )?;
+        // A class's signature has the form `Ljava/lang/String;`.
         let class_name = signature.strip_prefix('L')?.strip_suffix(';')?;
-        // The hidden class of a lambda is skipped. Its name has a dot and an address, which differs between
-        // runs.
+        // Skip the hidden class of a lambda, which is recognized by the dot in its name. An address follows
+        // the dot, so the name differs between runs.
         if class_name.contains('.') {
             return None;
         }

@@ -1,4 +1,4 @@
-//! The implementation for Linux.
+//! The Linux implementation of saving stacks.
 //!
 //! `native.rs`, `python.rs` and `java.rs` each read one kind of stack. `crash.rs` and `exit.rs` record how a
 //! process ends, and `breakpoint.rs` stops a debugger.
@@ -48,9 +48,11 @@ pub fn save() -> Option<String> {
         python_lines.unwrap_or(native_lines)
     });
 
-    // The name is a hash of the content. Most calls repeat an earlier stack, whose file already exists.
+    // Name the file after a hash of its content. Most calls repeat an earlier stack, so the file already
+    // exists and isn't written again.
     let name = format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(&lines));
     if let Ok(mut file) = File::create_new(directory.join(&name)) {
+        // Override the umask, because `explore` may run as a different user than this process.
         file.set_permissions(Permissions::from_mode(0o644)).ok()?;
         file.write_all(&lines).ok()?;
     }

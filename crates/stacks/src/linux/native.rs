@@ -1,6 +1,7 @@
 //! Walks a native stack with the C runtime's unwinder, which Rust's panics use, too.
 //!
-//! Walking a stack never allocates, because it also happens after a crash, which may be inside the allocator.
+//! Walking a stack must not allocate, because it also happens after a crash, which may be inside the
+//! allocator.
 
 use std::ffi::{CStr, c_int, c_void};
 use std::io::Write;
@@ -42,7 +43,7 @@ struct Segment {
 struct Walk<'a> {
     out: &'a mut dyn Write,
     frame_count: usize,
-    /// The segment's addresses and the frame pointer for the outermost frame so far.
+    /// For the outermost frame so far, the address range of its segment, and its frame pointer.
     outermost: Option<(Range<usize>, usize)>,
 }
 
@@ -74,11 +75,11 @@ extern "C" fn visit_frame(context: *mut c_void, walk: *mut c_void) -> c_int {
     let mut is_exact = 0;
     // SAFETY: The unwinder passes a context that is valid during this callback, and `is_exact` is a local.
     let address = unsafe { _Unwind_GetIPInfo(context, &raw mut is_exact) };
-    // A return address points after the call, which can be on the next source line. The byte before it
-    // belongs to the call itself.
+    // A return address points after the call, which can be on the next source line. So use the byte before
+    // it, which belongs to the call instruction.
     let address = if is_exact == 0 { address.wrapping_sub(1) } else { address };
 
-    walk.outermost = walk.add_frame(address).map(|segment| {
+    walk.outermost = walk.write_frame(address).map(|segment| {
         // SAFETY: The context is valid during this callback. The unwinder tracks the frame pointer, because
         // that register is callee-saved.
         let frame_pointer = unsafe { _Unwind_GetGR(context, FRAME_POINTER_REGISTER) };
@@ -89,9 +90,9 @@ extern "C" fn visit_frame(context: *mut c_void, walk: *mut c_void) -> c_int {
 }
 
 impl Walk<'_> {
-    /// Writes the frame at an address, unless it's in Strongroom's library. Returns the addresses of its
-    /// segment.
-    fn add_frame(&mut self, address: usize) -> Option<Range<usize>> {
+    /// Writes the frame at an address, unless it's in Strongroom's library. Returns the address range of the
+    /// frame's segment, or `None` if the address is in no binary or the frame can't be written.
+    fn write_frame(&mut self, address: usize) -> Option<Range<usize>> {
         let Segment { addresses, bias, path } = find_segment(address)?;
         let is_own_library = addresses.contains(&(visit_frame as *const ()).addr());
         if is_own_library {
@@ -106,8 +107,8 @@ impl Walk<'_> {
         Some(addresses)
     }
 
-    /// Continues the walk from where the unwinder stopped, for as long as the frames stay in the same
-    /// segment.
+    /// Continues the walk from where the unwinder stopped, by following frame pointers. Stops at the first
+    /// frame in a different segment.
     ///
     /// Go needs this: it has no unwind tables and calls C on a separate stack, but its frame pointers lead
     /// back to the goroutine's stack.
@@ -124,7 +125,7 @@ impl Walk<'_> {
             if !segment.contains(&return_address) {
                 return;
             }
-            self.add_frame(return_address - 1);
+            self.write_frame(return_address - 1);
             frame_pointer = caller_frame_pointer;
         }
     }

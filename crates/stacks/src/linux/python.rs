@@ -13,7 +13,8 @@ use super::{MAX_FRAMES, find_function};
 /// A `PyObject *`.
 type Object = *mut c_void;
 
-/// Fragments of the file names of Python extension modules, and of the library through which they call C.
+/// Fragments of the file names of *bindings*: Python extension modules, and the library through which they
+/// call C.
 const BINDINGS: [&str; 3] = [".cpython-", ".abi3.", "libffi"];
 
 /// Defines the struct `Api`, which has a pointer to each of the listed CPython functions.
@@ -58,13 +59,13 @@ pub(crate) fn is_loaded() -> bool {
     matches!(API.get(), Some(Some(_)))
 }
 
-/// Returns the lines for the current thread's Python frames, or `None` if Python code didn't make this call.
-/// `native_frames` has the lines for the thread's native frames.
+/// Returns the current thread's Python frames as lines for a stack file, or `None` if Python code didn't make
+/// this call. `native_frames` has the lines for the thread's native frames.
 pub(crate) fn frames<'a>(native_frames: impl Iterator<Item = &'a str>) -> Option<Vec<u8>> {
     let api = API.get_or_init(Api::find).as_ref()?;
 
-    // Only bindings may lie between the interpreter and this call. Any other C library might hold a lock that
-    // the owner of the GIL is waiting for, so taking the GIL could deadlock.
+    // Give up unless only bindings lie between the interpreter and this call. Any other C library might hold
+    // a lock that the owner of the GIL is waiting for, so taking the GIL could deadlock.
     let mut binaries = native_frames.filter_map(|line| line.rsplit('/').next());
     let caller = binaries.find(|binary| !BINDINGS.iter().any(|fragment| binary.contains(fragment)))?;
     if !caller.contains("python") {
@@ -104,9 +105,10 @@ impl Api {
         // SAFETY: The caller holds the GIL. Each entry of `references` is a new reference, and is released
         // exactly once. `restore_error` takes back ownership of the three objects from `fetch_error`.
         unsafe {
-            // The walk raises an exception, which must not replace a pending exception of the application.
+            // Set aside any pending exception of the application, because the walk ends by raising its own.
             (self.fetch_error)(&raw mut error_type, &raw mut error_value, &raw mut traceback);
-            // A garbage collection would run the application's finalizers in the middle of its own call.
+            // Disable garbage collection, which would run the application's finalizers in the middle of its
+            // call.
             let was_gc_enabled = (self.disable_gc)() != 0;
 
             self.write_frames(&mut lines, &mut references);
@@ -167,7 +169,7 @@ impl Api {
         Some(value)
     }
 
-    /// Returns the content of a Python string, or `None` if the object is no string.
+    /// Returns the content of a Python string, or `None` if the object isn't a string.
     ///
     /// # Safety
     ///

@@ -1,4 +1,7 @@
 //! Cancels an exploration early: on a signal, when its time budget runs out, or because a job has failed.
+//!
+//! A *job* is a worker that performs one run at a time. Its *supervisor* is the helper process that starts
+//! the run's programs.
 
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
@@ -27,10 +30,11 @@ pub(crate) struct Cancellation {
 impl Cancellation {
     /// Aborts all current runs. If this is called more than once, the first reason is kept.
     pub(crate) fn cancel(&self, reason: CancelReason) {
+        // `set` fails if there already is a reason.
         let _ = self.reason.set(reason);
 
         for connection in self.supervisors.lock().drain(..) {
-            // The shutdown can fail if the supervisor has already exited.
+            // An error is ignored, because it means that the supervisor has already exited.
             let _ = connection.shutdown(Shutdown::Write);
         }
     }

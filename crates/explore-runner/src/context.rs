@@ -1,5 +1,5 @@
-//! The entry point of an exploration, the state that all of its parts share, and the thread that watches for
-//! signals and for the end of the time budget.
+//! The entry point of an exploration, the state that all of its threads share, and the thread that watches
+//! for signals and for the end of the time budget.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -32,9 +32,11 @@ pub(crate) struct Context {
     pub(crate) started_at: Instant,
     pub(crate) cancellation: Cancellation,
     pub(crate) progress: Progress,
+    /// The messages for the report about what the exploration couldn't compare or try.
     pub(crate) notes: Mutex<Vec<String>>,
     pub(crate) symbols: stacks::SymbolCache,
-    /// Whether the server ignored `SIGTERM` in a baseline. Later runs then kill it without waiting.
+    /// Whether the server ignored `SIGTERM` in a run without a fault. Later runs then kill it without
+    /// waiting.
     pub(crate) server_ignores_sigterm: AtomicBool,
     /// Whether a debugger or a shell is using the terminal.
     pub(crate) is_debugging: AtomicBool,
@@ -42,8 +44,8 @@ pub(crate) struct Context {
 
 /// Runs an exploration. Returns its outcome, and the number of the signal that interrupted it, if any.
 pub fn run(options: Options, host: Box<dyn Host>) -> (Result<Outcome, RunnerError>, Option<i32>) {
-    // `SIGHUP` isn't handled, so that `nohup` works. If that signal kills this process, the supervisors clean
-    // up.
+    // `SIGHUP` isn't handled, so that `nohup` works. If that signal kills this process, the helper processes
+    // in `supervisor/` still clean up.
     let signals = match Signals::new([SIGINT, SIGTERM]) {
         Ok(signals) => signals,
         Err(error) => {
@@ -78,7 +80,8 @@ impl Context {
             OutputDirectory::claim(&options)?
         };
 
-        // A path such as `../bin/app` wouldn't resolve from the copy of the working directory.
+        // Programs run in a copy of the working directory, from which a path such as `../bin/app` wouldn't
+        // resolve. So resolve it against the original directory.
         let mut argv = options.command.clone();
         if links::escapes(Path::new(&argv[0])) {
             argv[0] = options.directory.join(&argv[0]).into();
@@ -117,7 +120,8 @@ impl Context {
         job::quote_argv(&self.options.command)
     }
 
-    /// Returns the program and the arguments that run a single test, or else the whole command.
+    /// Returns the program and the arguments that run one test with the template of `--test`. Without a test,
+    /// returns those of the whole command.
     pub(crate) fn argv_for(&self, test: Option<&str>) -> Vec<OsString> {
         let Some((test, template)) = test.zip(self.options.test.as_ref()) else { return self.argv.clone() };
 

@@ -20,7 +20,7 @@ pub(crate) fn fault_plan(
     })
 }
 
-/// Finds a cluster in a daemon's status. If the cluster is unavailable, the error has the daemon's
+/// Finds a cluster in a daemon's status. If the cluster is unavailable, the error contains the daemon's
 /// explanation.
 pub(crate) fn find_cluster(status: Status, name: &str) -> Result<ClusterStatus, RunnerError> {
     if let Some(cluster) = status.clusters.into_iter().find(|cluster| cluster.name == name) {

@@ -8,7 +8,8 @@ use strongroom_daemon_control::ControlError;
 
 /// Why an exploration has no result. Each message states what failed, and what the user should change.
 ///
-/// The type is serializable because supervisor processes send their errors to the main process.
+/// The type is serializable because the helper processes in `supervisor/` send their errors to the main
+/// process.
 #[derive(Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum RunnerError {
     /// The command can't be explored, or there is no finding to replay.

@@ -1,4 +1,4 @@
-//! The interface through which the runner asks the `strongroom` command to create and inspect clusters.
+//! The interface through which this crate has the `strongroom` command create and inspect clusters.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -47,15 +47,16 @@ pub trait Host: Sync {
     /// Returns the objects of a SoftHSM token.
     fn token_objects(&self, directory: &TokenDirectory) -> Vec<ObjectSummary>;
 
-    /// Returns warnings about cluster options that have no effect, because the command uses SoftHSM tokens or
-    /// starts its own clusters without those options.
+    /// Returns warnings about cluster options that have no effect. That happens if the command uses SoftHSM
+    /// tokens, or starts its own clusters without those options.
     fn ignored_options(&self, cluster: &ClusterStatus, environment: &Environment) -> Vec<String>;
 
     /// Returns messages about the calls in a recording that AWS CloudHSM would reject.
     fn advice(&self, recording: &[u8]) -> Vec<String>;
 }
 
-/// The daemon that serves one token in SoftHSM mode.
+/// The daemon that serves one token when Strongroom replaces SoftHSM. In that mode, each token has its own
+/// daemon.
 #[derive(Debug)]
 pub struct TokenDaemon {
     /// The token's directory.

@@ -1,5 +1,7 @@
-//! A job is a worker that performs one run at a time. It has a supervisor process that starts the programs,
-//! and a temporary directory with its own home directory and working directory.
+//! A *job* is a worker that performs one run at a time.
+//!
+//! Each job has a *supervisor*, a helper process that starts the programs. It also has a temporary directory,
+//! which contains the home directory of the run's daemon and a copy of the user's working directory.
 
 use std::env;
 use std::ffi::OsString;
@@ -87,8 +89,8 @@ impl Job {
             RunnerError::rejected(format!("the loopback interface has no free port: {error}"))
         })?;
 
-        // A fault hits every attempt of an AWS call, so further attempts would only add the SDK's backoff
-        // time.
+        // Limit the SDK's attempts, unless the user has. A fault hits every attempt of an AWS call, so more
+        // attempts would only add backoff time.
         if context.options.aws && env::var_os("AWS_MAX_ATTEMPTS").is_none() {
             variables.insert("AWS_MAX_ATTEMPTS", "2".into());
         }
@@ -100,7 +102,7 @@ impl Job {
         Ok(())
     }
 
-    /// Describes a program for the current run, whose calls aren't recorded. `initial_size` is the size of
+    /// Builds a [`Program`] for the current run, without recording its calls. `initial_size` is the size of
     /// the working directory before the run, in bytes.
     pub(crate) fn program(
         &self,
@@ -131,8 +133,8 @@ impl Drop for Job {
         let _ = self.connection.get_ref().shutdown(Shutdown::Both);
         let _ = self.supervisor.wait();
 
-        // Files remain if the supervisor was killed, or if this process wrote to the directory in the
-        // meantime.
+        // Delete the directory here, too. Files remain if the supervisor was killed, or if this process wrote
+        // to the directory in the meantime.
         let _ = tree::remove(&self.directory);
     }
 }
@@ -154,12 +156,13 @@ fn spawn_supervisor(context: &Context) -> io::Result<(Child, UnixStream)> {
     let supervisor = Command::new(env::current_exe()?)
         .arg0("strongroom")
         .args(context.host.supervisor_arguments())
+        // An outer exploration or recording must not affect the supervisor and its programs.
         .env_remove(TRACE_VARIABLE)
         .env_remove(own_clusters::VARIABLE)
         .stdin(OwnedFd::from(supervisor_end.try_clone()?))
         .stdout(OwnedFd::from(supervisor_end))
-        // If the supervisor inherited standard error, a reader of that pipe would have to wait for its
-        // cleanup.
+        // The supervisor can outlive this process. If it inherited standard error, a reader of that pipe
+        // would have to wait until the supervisor has cleaned up.
         .stderr(Stdio::null())
         .spawn()?;
 
@@ -171,6 +174,7 @@ fn spawn_supervisor(context: &Context) -> io::Result<(Child, UnixStream)> {
 fn receive<T: DeserializeOwned>(connection: &mut BufReader<UnixStream>) -> Result<T, RunnerError> {
     let mut line = String::new();
     connection.read_line(&mut line).map_err(supervisor_error)?;
+    // A line that doesn't parse is empty or incomplete, because the supervisor has exited.
     serde_json::from_str(&line).map_err(|_| supervisor_error(io::ErrorKind::UnexpectedEof.into()))?
 }
 

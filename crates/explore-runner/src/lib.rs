@@ -1,10 +1,10 @@
 //! Runs a command many times, each time with one failing call. This crate does the I/O of
 //! `strongroom explore`.
 //!
-//! The caller passes [`Options`] and a [`Host`] that creates clusters to [`run`]. `crates/explore` creates
-//! the plans, evaluates the runs and formats the reports.
+//! The caller invokes [`run`] with [`Options`] and with a [`Host`], which creates the clusters.
+//! `crates/explore` creates the fault plans, evaluates the runs and formats the reports.
 //!
-//! - `exploration/` has the overall steps, from the baselines to the report. Start reading there.
+//! - `exploration/` has the overall steps, from the runs without faults to the report. Start reading there.
 //! - `trial/` performs a single run.
 //! - `job.rs` is a worker that performs one run at a time, and `supervisor/` is the worker's helper process.
 //! - `workspace/` gives each run its own copy of the files.

@@ -21,6 +21,7 @@ pub struct Options {
     pub expect: Expect,
     pub list: bool,
     pub selection: Selection,
+    /// This exploration's number, from 1, and the total number of shards.
     pub shard: Option<(usize, usize)>,
     pub budget: Duration,
     pub quick: bool,
@@ -37,14 +38,14 @@ pub struct Options {
     pub cluster: String,
     pub aws: bool,
     pub jce: bool,
-    /// The content of `--faults`, which every run loads before its own fault. It's either empty or ends with
-    /// a line feed.
+    /// The content of the `--faults` file, which every run loads before its own fault. It's either empty or
+    /// ends with a line feed.
     pub faults: String,
     /// The findings that the user has accepted.
     pub known: KnownFindings,
     /// The path of the file of known findings, for messages. The file may not exist.
     pub known_file: PathBuf,
-    /// The twin file, if the cluster imitates another device.
+    /// The file of `--twin`, which describes another device for the cluster to imitate.
     pub twin: Option<PathBuf>,
     /// The user's working directory.
     pub directory: PathBuf,

@@ -7,7 +7,7 @@ use strongroom_explore::{Observation, Plan, Verdict};
 /// The result of [`run`](crate::run). The options determine the variant.
 #[derive(Debug)]
 pub enum Outcome {
-    /// The plans have run, as far as the budget allowed.
+    /// The fault plans have run, as far as the time budget allowed.
     Explored(Box<Report>),
     /// The plans were only listed (`--list`).
     Listed(Listing),
@@ -35,7 +35,7 @@ pub struct Listing {
 pub struct Replay {
     /// The finding from the previous exploration.
     pub finding: Finding,
-    /// The plan of the finding's example run.
+    /// The plan of the run that the previous report showed for the finding.
     pub plan: Plan,
     /// What happened in the new run.
     pub run: Observation,

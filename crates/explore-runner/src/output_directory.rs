@@ -40,7 +40,8 @@ pub(crate) struct OutputDirectory {
     html: Option<PathBuf>,
     /// The path of `--junit`, which gets an extra copy of the JUnit report.
     junit: Option<PathBuf>,
-    /// The open directory, which holds an exclusive lock. `None` if the directory is only read.
+    /// The open directory, on which this process holds an exclusive lock. `None` if the directory is only
+    /// read.
     lock: Option<File>,
 }
 
@@ -50,12 +51,14 @@ pub(crate) struct Invocation {
     /// The command line, from which `--replay` and `--failed` take their options.
     #[serde(rename = "words")]
     pub(crate) command_line: Vec<OsString>,
+    /// The user's working directory.
     pub(crate) directory: OsString,
-    /// A hash of the command, the options and the baseline. The next exploration resumes this one if it has
-    /// the same hash. `None` if there is nothing to resume.
+    /// A hash of the command, its options and its calls. The next exploration resumes this one if it has the
+    /// same hash. `None` if there is nothing to resume.
     #[serde(rename = "unfinished")]
     pub(crate) resume_fingerprint: Option<String>,
-    /// With `--test`, the plans so far. A resumed exploration then needs no baselines for the finished tests.
+    /// With `--test`, the plans so far. A resumed exploration then doesn't have to run the finished tests
+    /// again.
     pub(crate) agenda: Option<Agenda>,
     /// Whether the exploration only repeated the plans of earlier findings.
     #[serde(default)]
@@ -74,8 +77,8 @@ impl OutputDirectory {
         Self { path: path.to_owned(), html: None, junit: None, lock: None }
     }
 
-    /// Creates and locks the directory, so that two explorations don't mix their results. Fails rather than
-    /// overwrite files that no exploration wrote.
+    /// Creates and locks the directory, so that two explorations don't mix their results. Fails if that would
+    /// overwrite files that aren't from an exploration.
     pub(crate) fn claim(options: &Options) -> Result<Self, RunnerError> {
         let path = &options.out;
         let mut output =
@@ -85,8 +88,12 @@ impl OutputDirectory {
         }
 
         let lock = File::open(path).map_err(file_error("opened", path))?;
+        // Other errors are ignored, so that a file system without locks is still usable.
         if matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
-            return Err(unusable(&format!("another exploration writes to {}", path.display())));
+            return Err(unusable_directory_error(&format!(
+                "another exploration writes to {}",
+                path.display()
+            )));
         }
         output.lock = Some(lock);
 
@@ -94,7 +101,7 @@ impl OutputDirectory {
             if let Some(foreign) = ENTRIES.iter().map(|name| path.join(name)).find(|entry| entry.exists()) {
                 let problem =
                     format!("{} isn't from an exploration, and would be replaced", foreign.display());
-                return Err(unusable(&problem));
+                return Err(unusable_directory_error(&problem));
             }
             output.save_invocation(&Invocation::default())?;
         }
@@ -151,8 +158,8 @@ impl OutputDirectory {
 
     /// Deletes the reports of the previous exploration, so that they aren't mistaken for the current results.
     pub(crate) fn remove_reports(&self) -> Result<(), RunnerError> {
-        // `--html` and `--junit` can name a link or a device, which must stay. A file that is mounted into a
-        // container can't be deleted, so it's emptied instead.
+        // Delete only regular files, because `--html` and `--junit` can name a link or a device. A file that
+        // is mounted into a container can't be deleted, so it's emptied instead.
         for copy in self.report_copies() {
             if fs::symlink_metadata(copy).is_ok_and(|metadata| metadata.is_file()) {
                 fs::remove_file(copy)
@@ -184,8 +191,8 @@ impl OutputDirectory {
             .map_err(file_error("written", &path))
     }
 
-    /// Saves the output and the calls of a baseline, and returns their directory. Does nothing and returns
-    /// `None` if the output directory is read-only.
+    /// Saves the output and the calls of a run without a fault, and returns their directory. Does nothing and
+    /// returns `None` if the output directory is read-only.
     pub(crate) fn save_baseline(&self, baseline: &TrialResult) -> Result<Option<PathBuf>, RunnerError> {
         if self.lock.is_none() {
             return Ok(None);
@@ -293,6 +300,6 @@ fn json_line(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("results have texts and numbers") + "\n"
 }
 
-fn unusable(problem: &str) -> RunnerError {
+fn unusable_directory_error(problem: &str) -> RunnerError {
     RunnerError::rejected(format!("{problem}: name another directory with --out"))
 }

@@ -1,8 +1,8 @@
 //! Delivers a run's fault plan to clusters that the explored command starts itself, as the test kits do.
 //!
-//! The runner writes the plan to a directory, and names that directory in `STRONGROOM_EXPLORE`. The process
-//! that creates a cluster claims the next free number by creating a file there, and loads the plan for that
-//! number.
+//! `explore` writes the plan to a directory, and passes that directory in `STRONGROOM_EXPLORE`. Clusters are
+//! numbered in the order of their creation. The process that creates a cluster claims the next free number by
+//! creating a file with that name in the directory. It then loads `NUMBER.toml`, if that file exists.
 
 use std::env;
 use std::fs::{self, File};
@@ -21,8 +21,8 @@ use crate::{control, file_error};
 /// The file with the user's faults from `--faults`.
 const USER_FAULTS_FILE: &str = "base.toml";
 
-/// Resets the directory for a new run. `plan` has the number of the cluster that gets the run's fault, and
-/// the fault's TOML.
+/// Resets the directory for a new run. If the run's fault is for one of the command's own clusters, `plan`
+/// has that cluster's number and the fault's TOML.
 pub(crate) fn prepare(
     directory: &Path,
     user_faults: &str,
@@ -64,8 +64,8 @@ pub fn next_number(directory: &Path) -> Result<u32, RunnerError> {
 
 /// Loads the fault plan for the cluster with this number.
 ///
-/// `with_user_faults` also loads the faults of `--faults`. A SoftHSM token needs them, because it takes the
-/// place of the run's own cluster.
+/// `with_user_faults` also loads the faults of `--faults`. A SoftHSM token needs them, because the command
+/// uses that token instead of the cluster that `explore` has created.
 ///
 /// # Errors
 ///
@@ -79,13 +79,14 @@ pub fn load(
 ) -> Result<(), RunnerError> {
     let mut text = fs::read(directory.join(USER_FAULTS_FILE)).unwrap_or_default();
     if !with_user_faults {
-        // The line breaks stay, because the run's fault is recognized by its line number in all clusters.
+        // Drop the user's faults, but keep their line breaks. The run's fault is recognized by its line
+        // number, which must be the same in all clusters.
         text.retain(|byte| *byte == b'\n');
     }
     text.extend(fs::read(plan_file(directory, number)).unwrap_or_default());
 
-    // Even a plan without faults is loaded, because its source identifies the cluster's calls in the
-    // recording.
+    // Load the plan even if it has no faults. Each recorded call repeats the plan's `source`, which reveals
+    // the cluster that the call went to.
     control::fault_plan(home, cluster, FaultPlanCommand::Load { source: plan_source(number), text })?;
     Ok(())
 }

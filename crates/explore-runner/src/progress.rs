@@ -1,5 +1,5 @@
-//! Prints progress messages to standard error. On a terminal, a status line also shows what each job is
-//! doing.
+//! Prints progress messages to standard error. On a terminal, a status line also shows what each *job* (a
+//! worker that performs one run at a time) is doing.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
@@ -28,10 +28,16 @@ pub(crate) struct Progress {
 struct State {
     /// The current activity of each busy job, and when the activity started.
     activities: BTreeMap<usize, (String, Instant)>,
-    /// The numbers of remaining plans and of findings. `None` until the first plan runs.
-    counts: Option<(usize, usize)>,
+    /// `None` until the first plan runs.
+    counts: Option<Counts>,
     /// The status line that the terminal currently shows.
     status_line: String,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Counts {
+    remaining_plans: usize,
+    findings: usize,
 }
 
 impl Progress {
@@ -59,7 +65,7 @@ impl Progress {
     }
 
     pub(crate) fn set_counts(&self, remaining_plans: usize, findings: usize) {
-        self.state.lock().counts = Some((remaining_plans, findings));
+        self.state.lock().counts = Some(Counts { remaining_plans, findings });
     }
 
     /// Redraws the status line, if standard error is a terminal.
@@ -83,7 +89,7 @@ impl Progress {
 impl State {
     fn describe(&self) -> String {
         let mut parts = Vec::new();
-        if let Some((remaining_plans, findings)) = self.counts {
+        if let Some(Counts { remaining_plans, findings }) = self.counts {
             parts.push(format!("{remaining_plans} left, {}", pluralize(findings, "finding")));
         }
 

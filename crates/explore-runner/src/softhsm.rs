@@ -1,5 +1,5 @@
-//! Support for commands that use Strongroom in SoftHSM mode, where each token has a directory and a daemon of
-//! its own.
+//! Support for commands that use Strongroom in *SoftHSM mode*, as a replacement for SoftHSM's module. In that
+//! mode, each token has a directory and a daemon of its own.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -18,11 +18,11 @@ pub(crate) const SHARED_NOTE: &str = "The command keeps SoftHSM tokens outside i
     run goes at a time, and each finds what earlier ones have left. For independent runs, create softhsm2.conf and the \
     tokens with --setup.";
 
-/// The note for a command whose calls from `softhsm2-util` get no plans.
+/// The note that explains why no faults are tried on the calls of `softhsm2-util`.
 pub(crate) const SETUP_NOTE: &str =
     "The calls of softhsm2-util count as setup, and weren't tried. --calls and --thorough include them.";
 
-/// Returns the directories of the tokens that have one of their files in a listing.
+/// Returns the directory of each token that has any of its files in `listing`.
 pub(crate) fn token_directories(listing: &Listing) -> Vec<PathBuf> {
     let mut directories = BTreeSet::new();
     for path in listing.keys() {
@@ -51,8 +51,8 @@ pub(crate) fn has_shared_token(context: &Context, job: &Job) -> bool {
         .any(|path| !path.starts_with(&job.directory))
 }
 
-/// Returns the home directory and the fault plan of each token daemon that is still running, as it is while a
-/// server uses the token.
+/// Returns the home directory and the fault plan of each token daemon that is still running. A daemon keeps
+/// running while a server uses its token.
 pub(crate) fn fault_plans(context: &Context, job: &Job) -> impl Iterator<Item = (Home, FaultPlanStatus)> {
     let homes = context.host.token_daemons(&job.environment).into_iter().filter_map(|daemon| daemon.home);
     homes.filter_map(|home| {
@@ -61,7 +61,8 @@ pub(crate) fn fault_plans(context: &Context, job: &Job) -> impl Iterator<Item = 
     })
 }
 
-/// Loads a new fault plan into each token daemon that is still running. Each plan keeps its source.
+/// Loads a new fault plan into each token daemon that is still running. The new plan keeps the old plan's
+/// `source`, which identifies the token's calls in the recording.
 pub(crate) fn replace_fault_plans(context: &Context, job: &Job, text: &str) {
     for (home, plan) in fault_plans(context, job) {
         let load = FaultPlanCommand::Load { source: plan.source.unwrap_or_default(), text: text.into() };

@@ -1,8 +1,8 @@
-//! Checks a recording against PKCS#11's rules for applications. Strongroom's module tolerates violations that
-//! other modules don't, so a program could pass its tests and still fail in production.
+//! Checks the recorded calls of a program against PKCS#11's rules for applications. Strongroom's module
+//! tolerates violations that other modules don't, so a program could pass its tests and fail in production.
 //!
-//! Test suites break these rules on purpose, so a broken rule is a hint and never a finding. Section numbers
-//! refer to PKCS#11 2.20, the last version that has all four rules in one document.
+//! Test suites break these rules on purpose, so a violation is reported as a hint and not as a bug. Section
+//! numbers refer to PKCS#11 2.20, the last version that has all four rules in one document.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -45,14 +45,17 @@ pub struct BrokenRule {
 /// Checks the calls of a recording one by one, in the order in which they were recorded.
 #[derive(Debug, Default)]
 pub struct RuleChecker {
-    /// The plan line of a fault that only delays calls, and therefore can't explain an error.
-    harmless_fault: Option<usize>,
-    /// Whether the HSM has failed. From then on, no return code is blamed on the caller.
+    /// The line in the fault plan of a fault that only delays calls, and therefore can't explain an error.
+    delay_fault_line: Option<usize>,
+    /// Whether a device error or an injected fault has occurred. Either can cause later errors, so from then
+    /// on no return code is blamed on the caller.
     has_hsm_failed: bool,
     /// The processes whose last `C_Initialize` requested no locking, and so promised not to overlap calls.
     without_locking: HashSet<u64>,
-    /// The timing of the last call, by process and session. The session `None` stands for the whole process.
-    last_calls: HashMap<(u64, Option<u64>), Timing>,
+    /// The timing of each process's last call.
+    last_in_process: HashMap<u64, Timing>,
+    /// The timing of each session's last call, by process ID and session handle.
+    last_in_session: HashMap<(u64, u64), Timing>,
     /// The objects that searches have returned, by process.
     found: HashMap<u64, FoundObjects>,
     broken: Vec<BrokenRule>,
@@ -63,7 +66,8 @@ pub struct RuleChecker {
 #[derive(Debug, Default)]
 struct FoundObjects {
     handles: HashSet<u64>,
-    /// Whether a search has returned more handles than the recording lists.
+    /// Whether a search has returned more handles than the recording lists. Any handle may then be one of
+    /// them.
     is_incomplete: bool,
 }
 
@@ -122,14 +126,21 @@ impl fmt::Display for BrokenRule {
 }
 
 impl RuleChecker {
-    /// Returns the rules that a run breaks. `harmless_fault` is the plan line of a fault that only delays
-    /// calls.
-    pub(crate) fn check(recording: &Recording, harmless_fault: Option<usize>) -> Vec<BrokenRule> {
-        let mut checker = Self { harmless_fault, ..Self::default() };
+    /// Returns the rules that a run breaks.
+    pub(crate) fn check(recording: &Recording) -> Vec<BrokenRule> {
+        Self::default().check_all(recording)
+    }
+
+    /// Like [`Self::check`], for a run in which the fault on this line of the plan only delays calls.
+    pub(crate) fn check_with_delays(recording: &Recording, fault_line: usize) -> Vec<BrokenRule> {
+        Self { delay_fault_line: Some(fault_line), ..Self::default() }.check_all(recording)
+    }
+
+    fn check_all(mut self, recording: &Recording) -> Vec<BrokenRule> {
         for call in &recording.calls {
-            checker.add(call);
+            self.add(call);
         }
-        checker.broken
+        self.broken
     }
 
     /// Returns the violations in the calls that were added so far.
@@ -139,15 +150,17 @@ impl RuleChecker {
 
     /// Checks the next call of a recording.
     pub fn add(&mut self, call: &RecordedCall) {
-        if call.service().is_some() {
+        let is_aws = call.service().is_some();
+        if is_aws {
             return;
         }
         if call.is(Function::C_Initialize) {
-            return self.record_locking(call);
+            self.record_locking(call);
+            return;
         }
 
         if call.inherited && !is_allowed_before_initialize(call) {
-            self.report(Rule::Fork, call);
+            self.record_violation(Rule::Fork, call);
         }
         self.check_overlap(call);
         self.check_return_code(call);
@@ -160,7 +173,7 @@ impl RuleChecker {
             return;
         }
 
-        // Older modules record neither argument, and their callers get the benefit of the doubt.
+        // Older versions of Strongroom's module record neither argument. Locking is assumed in that case.
         let is_flag_missing = call.arguments.flags.is_some_and(|flags| flags & CKF_OS_LOCKING_OK == 0);
         if is_flag_missing && call.arguments.mutex_functions == Some(0) {
             self.without_locking.insert(call.process);
@@ -169,36 +182,37 @@ impl RuleChecker {
         }
     }
 
+    /// Checks whether a call overlaps the previous call of its process or of its session.
+    ///
+    /// Comparing with one call is enough. Calls are recorded when they end, so if any earlier call overlaps
+    /// this call, the previous one does, too.
     fn check_overlap(&mut self, call: &RecordedCall) {
-        if self.overlaps_last_call(call, None) && self.without_locking.contains(&call.process) {
-            self.report(Rule::Locking, call);
+        let timing = call.timing();
+
+        let previous = self.last_in_process.insert(call.process, timing);
+        if previous.is_some_and(|previous| previous.overlaps(timing))
+            && self.without_locking.contains(&call.process)
+        {
+            self.record_violation(Rule::Locking, call);
         }
 
         let Some(session) = call.arguments.session else { return };
-        if self.overlaps_last_call(call, Some(session)) {
-            self.report(Rule::SharedSession, call);
+        let previous = self.last_in_session.insert((call.process, session), timing);
+        if previous.is_some_and(|previous| previous.overlaps(timing)) {
+            self.record_violation(Rule::SharedSession, call);
         }
         if call.is(Function::C_CloseSession) {
-            self.last_calls.remove(&(call.process, Some(session)));
+            self.last_in_session.remove(&(call.process, session));
         }
-    }
-
-    /// Stores the call as the last of its process or session, and reports whether it overlaps its
-    /// predecessor. Calls are recorded when they end, so if any earlier call overlaps this call, the
-    /// predecessor does, too.
-    fn overlaps_last_call(&mut self, call: &RecordedCall, session: Option<u64>) -> bool {
-        let timing = call.timing();
-        let previous = self.last_calls.insert((call.process, session), timing);
-        previous.is_some_and(|previous| previous.overlaps(timing))
     }
 
     fn check_return_code(&mut self, call: &RecordedCall) {
-        self.has_hsm_failed |= call.result.starts_with("CKR_DEVICE_")
-            || (call.fault.is_some() && call.fault != self.harmless_fault);
+        let is_injected_failure = call.fault.is_some() && call.fault != self.delay_fault_line;
+        self.has_hsm_failed |= call.result.starts_with("CKR_DEVICE_") || is_injected_failure;
 
         let is_excused = self.has_hsm_failed || self.uses_vanished_object(call);
         if !is_excused && call.is_caller_error() && !call.is_cleanup() {
-            self.report(Rule::CallerError, call);
+            self.record_violation(Rule::CallerError, call);
         }
     }
 
@@ -226,8 +240,8 @@ impl RuleChecker {
                     found.handles.remove(&handle);
                 }
             }
-            // These functions can destroy session objects or end the login, and the recording doesn't show
-            // which handles stay valid.
+            // These functions can invalidate handles, and the recording doesn't show which ones. An invalid
+            // handle may now be the caller's own mistake, so stop excusing the handles from earlier searches.
             Function::C_CloseSession
             | Function::C_CloseAllSessions
             | Function::C_Logout
@@ -238,7 +252,7 @@ impl RuleChecker {
         }
     }
 
-    fn report(&mut self, rule: Rule, call: &RecordedCall) {
+    fn record_violation(&mut self, rule: Rule, call: &RecordedCall) {
         let function = &call.function;
         let what = match rule {
             Rule::Fork => {

@@ -28,7 +28,7 @@ pub(crate) fn group_indexes<K: Eq + Hash>(
     groups
 }
 
-/// Counts how often each item occurs.
+/// Counts how many times each item occurs.
 pub(crate) fn tally<T: Ord>(items: impl IntoIterator<Item = T>) -> BTreeMap<T, usize> {
     let mut counts = BTreeMap::new();
     for item in items {
@@ -37,7 +37,8 @@ pub(crate) fn tally<T: Ord>(items: impl IntoIterator<Item = T>) -> BTreeMap<T, u
     counts
 }
 
-/// Lowers each count to its minimum in both tallies, and removes the items whose count becomes 0.
+/// Intersects two tallies: each item in `counts` keeps the lower of its two counts, and is removed if that
+/// count is 0.
 pub(crate) fn keep_min_counts<T: Ord>(counts: &mut BTreeMap<T, usize>, other: &BTreeMap<T, usize>) {
     counts.retain(|item, count| {
         *count = other.get(item).map_or(0, |other_count| *other_count.min(count));

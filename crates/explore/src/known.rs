@@ -1,4 +1,7 @@
-//! Parses the file of known findings (`explore-known.toml`). A known finding doesn't fail the exploration.
+//! Parses the file of known findings (`explore-known.toml`), in which users list the findings and hints that
+//! they have reviewed and accepted. A known finding doesn't fail the exploration.
+//!
+//! Each `[[known]]` table has a `reason`, and selects findings by `id`, `result`, `calls` or `failures`.
 
 use serde::Deserialize;
 use strongroom_model::wildcard::matches_function;
@@ -55,8 +58,8 @@ pub enum EntryError {
     UnknownFailure(String, UnknownFailureError),
 }
 
-/// A validated entry. It accepts a finding if one of the finding's runs meets all conditions. An empty list
-/// places no condition.
+/// A validated entry. It accepts a finding if one of the finding's runs meets all conditions. A run meets a
+/// condition if it matches any value in the list, or if the list is empty.
 #[derive(Debug)]
 struct Entry {
     ids: Vec<String>,
@@ -66,7 +69,8 @@ struct Entry {
     reason: String,
 }
 
-/// The file as the user wrote it. The TOML parser's errors contain the names of this type and of [`Written`].
+/// The file before validation. The name of this type and of [`Written`] can appear in the TOML parser's
+/// errors, so renaming them would change messages.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -98,11 +102,14 @@ impl KnownFindings {
     /// # Errors
     ///
     /// Returns the first error in the file.
-    pub fn parse(file: &[u8]) -> Result<Self, KnownError> {
-        let text = strongroom_text::decode(file)?;
+    pub fn parse(content: &[u8]) -> Result<Self, KnownError> {
+        let text = strongroom_text::decode(content)?;
         let file: File = toml::from_str(&text).map_err(|error| {
-            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-            KnownError::Syntax { line: before.matches('\n').count() + 1, problem: error.message().to_owned() }
+            let before_error = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            KnownError::Syntax {
+                line: before_error.matches('\n').count() + 1,
+                problem: error.message().to_owned(),
+            }
         })?;
 
         let mut entries = Vec::new();
@@ -113,7 +120,7 @@ impl KnownFindings {
     }
 
     /// Returns the user's reason for accepting the finding with this ID and these runs, if it's known.
-    pub(crate) fn reason(&self, id: &str, runs: &[&Run]) -> Option<&str> {
+    pub(crate) fn reason_for_finding(&self, id: &str, runs: &[&Run]) -> Option<&str> {
         let entry = self.0.iter().find(|entry| runs.iter().any(|run| entry.matches(id, run)))?;
         Some(&entry.reason)
     }

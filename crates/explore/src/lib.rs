@@ -1,12 +1,15 @@
 //! The logic of `strongroom explore`: which calls to fail, how to evaluate a run, and how to report the
 //! results.
 //!
+//! An *exploration* runs the user's command many times. Each run injects a fault into a different PKCS#11 or
+//! AWS call, to show how the program handles that failure.
+//!
 //! 1. A [`Planner`] turns the [`Recording`] of a run without faults into fault plans.
 //! 2. A [`Baseline`] collects what all runs without faults have in common.
 //! 3. [`evaluate`] compares a run that had a fault with the baseline, and returns a [`Verdict`].
-//! 4. [`findings()`] groups the runs by their cause, and [`report`] formats the results.
+//! 4. [`findings()`] groups the runs that expose the same mistake, and [`report`] formats the results.
 //!
-//! This crate starts no process and reads no file. `crates/explore-runner` does all I/O.
+//! This crate starts no process and reads no file. The *runner*, `crates/explore-runner`, does all I/O.
 
 #![forbid(unsafe_code)]
 
@@ -42,11 +45,11 @@ pub use observation::{
     Crash, Exit, FailedRequest, FileState, Limit, Object, Observation, ProgramResult, REQUEST_HEADING,
     Recovery, SecondRun, ServerRun, State,
 };
-pub use plan::Plan;
+pub use plan::{MAIN_CLUSTER, Plan};
 pub use planner::{History, Planner, PlannerState, Plans, Test, TooManyCallsError};
 pub use recording::{MAX_RECORDING, ObjectCounter, ObjectPeak, RecordedCall, Recording, plan_source};
 pub use report::coverage::coverage;
 pub use result::RunResult;
 pub use selection::{Selection, UnknownFunctionError, function_pattern};
 pub use stack::{Frame, Stack};
-pub use test_results::failed_tests;
+pub use test_results::count_failed_test_cases;

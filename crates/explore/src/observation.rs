@@ -1,4 +1,8 @@
-//! Everything that the runner observes in a run: exit status, output, calls, token objects and files.
+//! Everything that `crates/explore-runner` observes in one run of the user's command: exit status, output,
+//! calls, token objects and files.
+//!
+//! With `--server`, the program under test is a server, and the command sends it one *request*. A run then
+//! executes the command many times.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,8 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Recording, Stack};
 
-/// The signals that indicate a bug in the program (signal(7)). Other signals are sent by another process, or
-/// by the program's own timeout.
+/// The signals that indicate a bug in the program (signal(7)). Other signals don't count as crashes, because
+/// they come from another process or from the program's own timeout.
 const FATAL_SIGNALS: [(i32, &str); 7] = [
     (4, "SIGILL"),
     (5, "SIGTRAP"),
@@ -35,7 +39,8 @@ pub struct Observation {
     pub ended: ProgramResult,
     /// The PKCS#11 and AWS calls that the command made.
     pub recording: Recording,
-    /// The line of the injected fault in the loaded fault plan. The faults of `--faults` precede it.
+    /// The line of the injected fault in the loaded fault plan, where it follows the faults of `--faults`.
+    /// Recorded calls refer to a fault by its line.
     pub fault_line: usize,
     /// Whether the daemon reports that the fault fired. The recording can't always show this, because a call
     /// that never returns isn't recorded.
@@ -44,9 +49,10 @@ pub struct Observation {
     pub state: State,
     /// The number of failed tests, with `--results`.
     pub failed_tests: Option<usize>,
-    /// The result of `--check`. If the command fails, the check only runs if it passed before the command.
+    /// The result of `--check`, the user's command that verifies the outcome. After a failed command, the
+    /// check only runs if it passed before the command.
     pub check: Option<ProgramResult>,
-    /// The following run without a fault, if there was one.
+    /// The next run of the command, which has no fault. `None` if the command wasn't run again.
     pub second: Option<SecondRun>,
     /// The crashes of processes that made calls.
     pub crashes: Vec<Crash>,
@@ -62,33 +68,33 @@ pub struct Crash {
     /// The native stack of the thread that received the signal.
     pub stack: Stack,
     /// The thread's Python frames. Empty unless the Python interpreter crashed.
-    pub script: Stack,
+    pub python_stack: Stack,
 }
 
 /// How a server handled the requests of one run.
 #[derive(Clone, Debug, Default)]
 pub struct ServerRun {
-    /// The seconds until the first request succeeded.
+    /// The seconds until the first request succeeded, which shows that the server is *ready*.
     pub ready_after: Option<f64>,
-    /// The server's exit status, if it exited without being stopped.
+    /// The server's exit status, if it exited before the runner stopped it.
     pub exit: Option<Exit>,
     /// The total number of requests.
-    pub requests: usize,
+    pub request_count: usize,
     /// The number of requests that failed after the first success.
-    pub failed: usize,
-    /// For each successful request, the byte range of the recording that was written during the request.
-    /// Concurrent requests count as one.
+    pub failure_count: usize,
+    /// For each successful request, the byte range of the recording that was written during the request. A
+    /// batch of concurrent requests has one entry.
     pub served: Vec<Range<u64>>,
     /// The duration of the slowest successful request, in seconds.
     pub request_seconds: f64,
     /// Whether the requests after the first success left the token objects unchanged.
     pub keeps_objects: bool,
     /// Whether a socket was bound to the server's port at the end of the run. The runner checks this only in
-    /// a baseline, and for a server that isn't ready yet.
+    /// runs without a fault, and for a server that isn't ready yet. Otherwise the value is false.
     pub is_listening: bool,
     /// The most recent requests that failed after the fault had ended.
     pub latest_failures: Vec<FailedRequest>,
-    /// The requests after the fault. `None` if the fault didn't fire.
+    /// How the server handled the requests after the fault. `None` if the fault didn't fire.
     pub recovery: Option<Recovery>,
 }
 
@@ -109,9 +115,9 @@ pub struct Recovery {
     /// The seconds until requests succeeded again, or else until the runner gave up.
     pub seconds: f64,
     /// The number of requests after the fault.
-    pub requests: usize,
+    pub request_count: usize,
     /// The number of failed requests after the fault.
-    pub failed: usize,
+    pub failure_count: usize,
 }
 
 /// A repetition of the command without a fault, on the token and the files that the first run left behind.
@@ -195,12 +201,14 @@ pub struct Object {
 pub struct FileState {
     /// The length in bytes.
     pub size: u64,
-    /// `None` if the file is too large to read after each run.
+    /// `None` if the content can't be compared: the file is too large to read, or it differs between the runs
+    /// without a fault.
     pub(crate) hashes: Option<Hashes>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hashes {
+    /// The hash of the whole content.
     pub(crate) whole: u64,
     /// The hash of a text file's [`data_words`]. For a binary file, this equals `whole`.
     pub(crate) data: u64,
@@ -240,7 +248,7 @@ impl Exit {
             Self::Signal(signal) => signal,
             Self::Stopped(_) => return None,
         };
-        fatal_signal_name(signal).is_some().then_some(Self::Signal(signal))
+        if fatal_signal_name(signal).is_some() { Some(Self::Signal(signal)) } else { None }
     }
 
     /// Reports whether the runner killed the program at any limit.

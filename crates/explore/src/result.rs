@@ -1,10 +1,11 @@
-//! The categories into which the evaluator sorts runs, such as `silent`, `crash` or `survived`.
+//! The categories into which runs with a fault are sorted, such as `silent`, `crash` or `survived`.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The result of a run with a fault. Reports list findings in this order.
+/// The result of a run with a fault. The variants are ordered by severity, the worst first, and reports list
+/// findings in this order. [`Self::meaning`] describes each variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "`meaning` describes each")]
@@ -42,7 +43,7 @@ impl RunResult {
         Self::NotReached,
     ];
 
-    /// Returns the name that reports and the file of known findings use.
+    /// Returns the name that appears in reports, and in the user's list of accepted findings.
     pub const fn name(self) -> &'static str {
         self.name_and_meaning().0
     }

@@ -4,25 +4,25 @@ use strongroom_model::wildcard::matches_function;
 
 use crate::{FailureKind, Tried, functions};
 
-/// The command-line options that decide which plans are created.
+/// The command-line options that decide which fault plans are created.
 #[derive(Clone, Debug, Default)]
 pub struct Selection {
-    /// Patterns of function names, such as `C_Sign*`. An empty list selects all functions.
+    /// The patterns of `--calls`, which select functions by name: `C_Sign*`. An empty list selects all.
     pub calls: Vec<String>,
     /// The failures to try. An empty list selects all failures that are tried by default.
     pub failures: Vec<FailureKind>,
-    /// Whether every call fails, instead of one call from each group of similar calls.
+    /// Whether faults are tried on every call, instead of on one call from each group of similar calls.
     pub thorough: bool,
     /// Whether the program under test is a server (`--server`).
     pub has_server: bool,
 }
 
 impl Selection {
-    pub(crate) fn has_function(&self, function: &str) -> bool {
+    pub(crate) fn includes_function(&self, function: &str) -> bool {
         self.calls.is_empty() || self.calls.iter().any(|pattern| matches_function(pattern, function))
     }
 
-    pub(crate) fn has_failure(&self, failure: FailureKind) -> bool {
+    pub(crate) fn includes_failure(&self, failure: FailureKind) -> bool {
         if !self.failures.is_empty() {
             return self.failures.contains(&failure);
         }
@@ -30,7 +30,7 @@ impl Selection {
         match failure.spec().tried {
             Tried::ByAll | Tried::ByExplore => true,
             Tried::OnServers => self.has_server,
-            Tried::OnRequest => false,
+            Tried::OnlyIfNamed => false,
         }
     }
 }

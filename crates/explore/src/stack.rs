@@ -1,4 +1,7 @@
 //! Stack traces of calls and crashes, and the rules that separate application frames from library frames.
+//!
+//! A *call site* is a place in the program that makes a PKCS#11 or AWS call. It's identified by the call's
+//! stack, so a helper function with two callers has two call sites.
 
 use std::fmt;
 
@@ -68,10 +71,10 @@ pub struct Stack(pub Vec<Frame>);
 /// How much of a stack identifies a call site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Depth {
-    /// All callers, however many wrappers lie between them and the call.
+    /// The whole chain of callers, no matter how long it is.
     Whole,
-    /// Only the innermost frames. Earlier versions built finding IDs from this depth, and users' files of
-    /// known findings still contain such IDs.
+    /// Only the innermost frames. Earlier versions built finding IDs from this depth, and such IDs must keep
+    /// working in users' lists of accepted findings.
     Inner,
 }
 
@@ -96,21 +99,18 @@ impl Stack {
 
     /// Returns the frames that identify the call site.
     pub(crate) fn site_frames(&self, depth: Depth) -> Vec<&Frame> {
+        // Runtime frames are dropped, unless the stack has no other frames.
         let is_all_runtime = self.0.iter().all(Frame::is_runtime);
         let frames: Vec<_> = self.0.iter().filter(|frame| is_all_runtime || !frame.is_runtime()).collect();
 
-        let mut application_frames = 0;
-        let inner = frames.iter().take(MAX_INNER_FRAMES).take_while(|frame| {
-            application_frames += usize::from(frame.is_application());
-            application_frames <= MAX_INNER_APPLICATION_FRAMES
-        });
-        let (inner, outer) = frames.split_at(inner.count());
-        if depth == Depth::Inner || is_all_runtime || inner.iter().any(|frame| frame.is_test()) {
+        let (inner, outer) = frames.split_at(count_inner_frames(&frames));
+        let is_called_by_test = inner.iter().any(|frame| frame.is_test());
+        if depth == Depth::Inner || is_all_runtime || is_called_by_test {
             return inner.to_vec();
         }
 
-        // Code that many tests reach is still one site, so test frames are dropped. Frames without a line are
-        // dropped because they include generated classes, whose names differ from run to run.
+        // The outer frames end before the first test, so that code that many tests reach is still one site.
+        // Frames without a line are dropped, because generated classes get a different name in each run.
         let outer = outer.iter().take_while(|frame| !frame.is_test()).filter(|frame| frame.line.is_some());
 
         // Removing duplicate frames makes a recursion one site, however deep it goes.
@@ -146,7 +146,7 @@ impl Frame {
     }
 
     /// Returns the function and the file name. The line, the address, the directory and a library's version
-    /// are omitted, because they change between edits, builds and machines.
+    /// are omitted, because they differ between edits, builds and machines.
     pub(crate) fn stable_name(&self) -> String {
         let file = self.file_name();
         let end = ["+0x", ".so."].iter().filter_map(|marker| file.find(marker)).min().unwrap_or(file.len());
@@ -157,14 +157,16 @@ impl Frame {
         let function = self.function.as_deref().unwrap_or_default();
         let file = &self.file;
         let is_installed = LIBRARY_FILES.iter().any(|fragment| file.contains(fragment));
+        let is_python_standard_library = file.contains("/lib/python3") && !is_installed;
 
         if RUNTIME_FUNCTIONS.iter().any(|prefix| function.starts_with(prefix))
             || RUNTIME_FILES.iter().any(|fragment| file.contains(fragment))
-            || (file.contains("/lib/python3") && !is_installed)
+            || is_python_standard_library
         {
             return Origin::Runtime;
         }
 
+        // Code without debug information is assumed to be a library.
         if is_installed
             || self.line.is_none()
             || function.starts_with("org.bouncycastle.")
@@ -190,6 +192,16 @@ impl fmt::Display for Frame {
             _ => write!(f, "{function} ({}{line})", self.file),
         }
     }
+}
+
+/// Returns how many of these frames belong to [`Depth::Inner`].
+fn count_inner_frames(frames: &[&Frame]) -> usize {
+    let mut application_frames = 0;
+    let inner = frames.iter().take(MAX_INNER_FRAMES).take_while(|frame| {
+        application_frames += usize::from(frame.is_application());
+        application_frames <= MAX_INNER_APPLICATION_FRAMES
+    });
+    inner.count()
 }
 
 /// Reports whether a path looks like the script that pip writes to start an installed program.

@@ -1,13 +1,13 @@
-//! Reads the JUnit XML that a command writes.
+//! Reads the test results that the explored command writes as JUnit XML (`--results`).
 
 use quick_xml::Reader;
 use quick_xml::events::Event;
 
 /// Counts the test cases that have a failure or an error. If the XML is truncated or malformed, for example
 /// because the command was killed, the cases before that point are counted.
-pub fn failed_tests(xml: &str) -> usize {
+pub fn count_failed_test_cases(xml: &str) -> usize {
     let mut reader = Reader::from_str(xml);
-    let mut failed = 0;
+    let mut failed_count = 0;
     // A case can have several failures and errors, but counts only once.
     let mut in_uncounted_case = false;
 
@@ -16,12 +16,12 @@ pub fn failed_tests(xml: &str) -> usize {
             Ok(Event::Start(element) | Event::Empty(element)) => match element.local_name().as_ref() {
                 "testcase" => in_uncounted_case = true,
                 "failure" | "error" if in_uncounted_case => {
-                    failed += 1;
+                    failed_count += 1;
                     in_uncounted_case = false;
                 }
                 _ => {}
             },
-            Ok(Event::Eof) | Err(_) => return failed,
+            Ok(Event::Eof) | Err(_) => return failed_count,
             Ok(_) => {}
         }
     }
@@ -36,7 +36,7 @@ mod tests {
         let xml = "<?xml version='1.0'?><testsuite><testcase name='a'><failure/><error>x</error></testcase>\
                    <testcase name='b'><system-out><![CDATA[<failure/>]]></system-out></testcase>\
                    <testcase name='c'/><testcase name='d'><error message='y'/></testc";
-        assert_eq!(failed_tests(xml), 2);
-        assert_eq!(failed_tests("no XML"), 0);
+        assert_eq!(count_failed_test_cases(xml), 2);
+        assert_eq!(count_failed_test_cases("no XML"), 0);
     }
 }

@@ -30,8 +30,8 @@ impl Debugger {
         }
     }
 
-    /// Returns the arguments that run the shell command `line` under the debugger, or that just start the
-    /// shell.
+    /// Returns the arguments that run the shell command `line` under the debugger. For [`Self::Shell`], the
+    /// arguments only start the shell.
     ///
     /// `is_binary` is true if the program in `line` is a native executable. `script` is the path of a file
     /// that contains [`GDB_SCRIPT`].
@@ -41,6 +41,7 @@ impl Debugger {
             Self::Under(prefix) => prefix.trim(),
         };
 
+        // A prefix that already has `--args` is the user's own gdb setup, and is left unchanged.
         let is_gdb = self.program().to_string_lossy().ends_with("gdb");
         let options = if is_gdb && !prefix.contains("--args") {
             format!(" -q -x {} --args", quoted_path(script))
@@ -48,7 +49,8 @@ impl Debugger {
             String::new()
         };
 
-        // gdb can't load a script, so it gets a shell that runs the script, and follows the shell's children.
+        // A compound command needs a shell. So does an interpreted program under gdb, which can only load
+        // native executables. gdb then follows the shell's children.
         let target = match simple_command(line) {
             Some(command) if is_binary || !is_gdb => command.to_owned(),
             _ => format!("/bin/sh -ec {}", quoted_path(line)),
@@ -57,11 +59,12 @@ impl Debugger {
     }
 }
 
-/// Returns a shell command without a leading `exec`, if a debugger can simply be put in front of it. Returns
-/// `None` if the command has an operator or starts with a variable assignment.
+/// Returns `line` without a leading `exec`, if a debugger's name can be put in front of it. Returns `None` if
+/// the command has a shell operator or starts with a variable assignment.
 pub(crate) fn simple_command(line: &str) -> Option<&str> {
     let line = line.trim().trim_start_matches("exec ");
 
+    // Splitting at the single quotes yields the unquoted text at even indexes.
     let mut unquoted_parts = line.split('\'').step_by(2);
     let has_operator = unquoted_parts.any(|part| part.contains([';', '&', '|', '<', '>', '\n']));
     let has_assignment = line.split_whitespace().next()?.contains('=');

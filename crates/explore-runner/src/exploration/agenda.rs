@@ -1,5 +1,7 @@
-//! The list of plans that an exploration has to run. With `--test`, the list grows as each test gets its
-//! plans.
+//! The list of fault plans that an exploration has to run.
+//!
+//! With `--test`, tests are planned one at a time, so the list grows during the exploration. With `--shard`,
+//! several explorations divide the plans among themselves, and each of them is a *shard*.
 
 use std::collections::VecDeque;
 
@@ -16,7 +18,7 @@ pub(crate) enum Priority {
     Required,
     /// The plan becomes required if the command turns out to treat return codes differently.
     Optional,
-    /// The plan runs only if the budget has time left after all required plans.
+    /// The plan runs only if time is left after all required plans.
     Spare,
 }
 
@@ -28,6 +30,7 @@ pub(crate) struct Agenda {
     /// The priority of each plan in `plans`.
     #[serde(rename = "needs")]
     priorities: Vec<Priority>,
+    /// The tests that have no plans yet, in the order in which they will be planned.
     pub(crate) tests: VecDeque<Test>,
     #[serde(rename = "planned")]
     pub(crate) planner_state: PlannerState,
@@ -41,7 +44,7 @@ impl Agenda {
         plans.check_limit().map_err(|error| RunnerError::rejected(error.to_string()))?;
 
         // A replay has only one plan, which must run whichever shard it came from.
-        let (shard, shard_count) = match options.shard {
+        let (shard_number, shard_count) = match options.shard {
             Some(shard) if !options.is_replay() => shard,
             _ => (1, 1),
         };
@@ -51,7 +54,8 @@ impl Agenda {
             [(Priority::Required, required), (Priority::Optional, optional), (Priority::Spare, spare)]
         {
             for plan in plans {
-                if self.total % shard_count == shard - 1 {
+                // Shards are numbered from 1.
+                if self.total % shard_count == shard_number - 1 {
                     self.plans.push(plan);
                     self.priorities.push(priority);
                 }
@@ -61,12 +65,12 @@ impl Agenda {
         Ok(())
     }
 
-    /// Returns the plans that have a priority, each with its index.
+    /// Returns the plans with this priority, each with its index.
     pub(crate) fn with_priority(&self, priority: Priority) -> impl Iterator<Item = (usize, &Plan)> {
         self.plans.iter().enumerate().filter(move |(index, _)| self.priorities[*index] == priority)
     }
 
-    /// Makes all optional plans required, and returns their number.
+    /// Makes all optional plans required, and returns how many there were.
     pub(crate) fn require_optional(&mut self) -> usize {
         let mut count = 0;
         for priority in self.priorities.iter_mut().filter(|priority| **priority == Priority::Optional) {

@@ -1,4 +1,5 @@
-//! Runs the command without faults, to learn what its runs with faults are compared with.
+//! Performs the *baselines*: runs of the command without faults. Runs with faults are later compared with
+//! them.
 
 use std::ffi::OsString;
 use std::thread;
@@ -27,13 +28,13 @@ pub(super) struct BaselineRunner<'a> {
 impl BaselineRunner<'_> {
     /// Reports whether `--check` passes on the state after `--setup`, before the command has run.
     pub(super) fn passes_check(&self, job: &mut Job, subject: &Subject) -> Result<bool, RunnerError> {
-        // With `--in-place`, the check would see the files that the baselines wrote.
+        // With `--in-place`, the check would see the files that the baselines wrote, so it isn't tried.
         let options = &self.context.options;
         if options.check.is_none() || options.server.is_some() || options.in_place {
             return Ok(false);
         }
 
-        // A command that does nothing takes the place of the real command.
+        // Run the shell's no-op instead of the real command, so that the check sees the initial state.
         let trial = Trial { argv: &job::shell_argv(":"), ..subject.trial(self.context, None) };
         let result = trial::run(self.context, self.template, job, trial)?;
         Ok(result.run.check.is_some_and(|check| check.is_success()))
@@ -44,7 +45,8 @@ impl BaselineRunner<'_> {
         self.run_first(job, &self.context.argv, "the command", SecondRunPolicy::Never, None)
     }
 
-    /// Runs the command or a test at least twice, and returns it with the recordings of those runs.
+    /// Runs the command or a test at least twice. Returns the resulting subject and the recordings of those
+    /// runs.
     ///
     /// If runs turn out to interfere with each other, all jobs except the first are removed from `jobs`.
     /// `suite_run` is the result of [`Self::run_suite`], with `--test`.
@@ -72,7 +74,7 @@ impl BaselineRunner<'_> {
         let mut subject =
             Subject { test: test.map(str::to_owned), argv, baseline, seconds_per_run: 0.0, first };
 
-        for result in self.repeat(jobs, &mut subject, &name)? {
+        for result in self.run_again(jobs, &mut subject, &name)? {
             subject.baseline.get_mut().add(&result.run);
             recordings.push(result.run.recording);
         }
@@ -93,9 +95,10 @@ impl BaselineRunner<'_> {
         context.progress.set_activity(job.number, &format!("baseline of {name}"));
 
         let max_time = match suite_run {
-            // A test's limit doesn't depend on the remaining budget, which can be nearly used up at its turn.
+            // Derive a test's limit from the whole suite's duration. The remaining budget is no guide,
+            // because it can be nearly used up by the time the test runs.
             Some(suite) => hang_timeout(suite.run.ended.seconds + suite.check_seconds()),
-            // The budget must also have time for a second baseline and for one run with a fault.
+            // Leave two thirds of the budget for a second baseline and for one run with a fault.
             None => context.time_left() / 3,
         };
         let time_limit = match context.options.timeout {
@@ -113,7 +116,7 @@ impl BaselineRunner<'_> {
     }
 
     /// Repeats the baseline, in two jobs at once if possible. If concurrent runs fail, falls back to one job.
-    fn repeat(
+    fn run_again(
         &self,
         jobs: &mut Vec<Job>,
         subject: &mut Subject,
@@ -137,7 +140,7 @@ impl BaselineRunner<'_> {
 
         // Dropping the other jobs stops their supervisors.
         jobs.truncate(1);
-        let results = self.repeat(jobs, subject, name)?;
+        let results = self.run_again(jobs, subject, name)?;
         context.add_note(
             "Two runs at the same time made the command fail, so only one runs at a time. It may use a fixed port or a shared \
              file. Each run has a free port in STRONGROOM_PORT, and its own working directory and TMPDIR.",
@@ -172,6 +175,7 @@ impl BaselineRunner<'_> {
     fn reject(&self, result: &TrialResult, problem: String) -> RunnerError {
         RunnerError::rejected(match self.context.output.save_baseline(result) {
             Ok(Some(directory)) => format!("{problem}. Its output and calls are in {}", directory.display()),
+            // The problem is reported even if the baseline couldn't be saved.
             Ok(None) | Err(_) => problem,
         })
     }

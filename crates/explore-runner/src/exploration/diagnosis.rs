@@ -1,4 +1,6 @@
 //! Explains to the user why a command can't be explored, or only in part, and what to change.
+//!
+//! The explanations come from the command's *baselines*, its runs without a fault.
 
 use strongroom_explore::{Exit, Limit, Observation, ProgramResult, Recording, ServerRun};
 use strongroom_text::format::{human_duration, pluralize};
@@ -40,13 +42,14 @@ pub(super) fn add_baseline_notes(context: &Context, subject: &Subject) {
         ));
     }
 
-    let written: u64 = run.state.files.values().map(|file| file.size).sum();
-    if written > MAX_WRITTEN_BYTES / 10 {
-        let mebibytes = written >> 20;
+    let written_bytes: u64 = run.state.files.values().map(|file| file.size).sum();
+    if written_bytes > MAX_WRITTEN_BYTES / 10 {
+        let mebibytes = written_bytes >> 20;
         context
             .add_note(&format!("Each run writes {mebibytes} MiB to files. Smaller input makes runs faster."));
     }
 
+    // These notes are about the whole command, so a single test's baseline can't justify them.
     if subject.test.is_none() {
         if context.options.aws && run.recording.aws_calls() == 0 {
             context.add_note(&format!(
@@ -122,7 +125,8 @@ pub(super) fn baseline_problem(context: &Context, result: &TrialResult, name: &s
     Some(describe_failure(options, "--check", failed_check))
 }
 
-/// Returns a suffix for the message about a failed command, with what its calls reveal. It can be empty.
+/// Returns a suffix for the message about a failed command, which names the cause that its calls suggest. The
+/// suffix can be empty.
 fn likely_cause(options: &Options, recording: &Recording) -> String {
     if let Some((function, code)) = recording.first_failure() {
         let twin = match recording.last_twin_rejection() {
@@ -215,7 +219,8 @@ fn describe_server_failure(server: &ServerRun, program: &ProgramResult) -> Strin
     let output = ErrorOutput::new(program);
     let mut printed = output.quote();
 
-    // A server keeps logging after an error, so the first line that mentions one is quoted, too.
+    // A server keeps logging after an error, so the end of its output may not show the cause. Also quote the
+    // first line that mentions an error.
     if let Some(line) = output.text.lines().find(|line| line.to_lowercase().contains("error")) {
         let line = format!("{:?}", line.trim().chars().take(MAX_QUOTE_LEN).collect::<String>());
         if !printed.contains(line.trim_matches('"')) {
@@ -237,14 +242,14 @@ fn describe_server_failure(server: &ServerRun, program: &ProgramResult) -> Strin
     format!(
         "the server never got ready: {} failed in {}, the last with {}{printed}. Both must use the port in \
          $STRONGROOM_PORT, so put the line of --server in single quotes. A slow start needs a larger --timeout",
-        pluralize(server.requests, "request"),
+        pluralize(server.request_count, "request"),
         human_duration(program.seconds),
         program.exit
     )
 }
 
 impl ErrorOutput {
-    /// Takes standard error, or standard output if standard error is blank.
+    /// Selects standard error, or standard output if standard error is blank.
     fn new(program: &ProgramResult) -> Self {
         let stream = if program.stderr.trim().is_empty() { &program.stdout } else { &program.stderr };
         // Java stack frames are removed, because they would push the exception's message out of the tail.

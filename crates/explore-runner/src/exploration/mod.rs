@@ -1,8 +1,8 @@
 //! The steps of an exploration:
 //!
-//! 1. Create the template that all runs start from.
-//! 2. Run the command without faults (`baselines.rs`).
-//! 3. Create the plans (`agenda.rs`), and take over the runs of an unfinished exploration (`resume.rs`).
+//! 1. Create the *template*: the cluster and the files that all runs start from.
+//! 2. Perform the *baselines*: runs of the command without faults (`baselines.rs`).
+//! 3. Create the fault plans (`agenda.rs`), and reuse the runs of an unfinished exploration (`resume.rs`).
 //! 4. Run the plans, and confirm their findings (`scheduler.rs`).
 //! 5. Write the report (`reporting.rs`).
 
@@ -35,7 +35,9 @@ use crate::trial::{self, TrialResult};
 use crate::workspace::template::Template;
 use crate::{Context, Options, Outcome, Replay, supervisor};
 
-/// A limit on the round that includes the plans of every round.
+/// Plans run in numbered rounds. The first round has the most revealing failures.
+const FIRST_ROUND: u8 = 1;
+/// The value for `last_round` that includes the plans of every round.
 const ALL_ROUNDS: u8 = u8::MAX;
 
 /// The state of a running exploration.
@@ -43,7 +45,7 @@ struct Exploration<'a> {
     context: &'a Context,
     template: Template,
     jobs: Vec<Job>,
-    /// The whole command, or with `--test` the tests that have their baselines so far.
+    /// What is being explored: the whole command, or with `--test` the tests whose baselines have run so far.
     subjects: Vec<Subject>,
     /// With `--test`, the run of the whole test suite.
     suite_run: Option<TrialResult>,
@@ -52,7 +54,9 @@ struct Exploration<'a> {
     /// them.
     skipped_tests: Vec<Test>,
     results: Results,
+    /// The state that is saved for resuming or replaying this exploration.
     invocation: Invocation,
+    /// What the previous exploration found, which decides the order of the plans.
     history: History,
 }
 
@@ -78,7 +82,7 @@ pub(crate) fn run(context: &Context) -> Result<Outcome, RunnerError> {
         return exploration.replay(finding);
     }
 
-    context.output.save_baseline(exploration.whole_command())?;
+    context.output.save_baseline(exploration.whole_command_run())?;
     if previous.is_some() {
         context.add_note(
             "Only the plans of earlier findings run, so this says nothing about other calls and failures.",
@@ -129,7 +133,8 @@ impl<'a> Exploration<'a> {
         }
         self.prepare_resume();
 
-        // Tests normally get their plans one at a time, just before these run. `--list` needs all plans now.
+        // Each test is normally planned just before its plans run. Plan ahead only until there is a first
+        // plan, or for `--list`, which needs all of them now.
         while self.agenda.required_tests_left() > 0 && (self.agenda.total == 0 || options.list) {
             self.plan_next_test()?;
         }
@@ -168,18 +173,18 @@ impl<'a> Exploration<'a> {
             self.template.passes_check = runner.passes_check(&mut self.jobs[0], &subject)?;
         }
 
-        let nodes = subject.first.running_nodes;
+        let node_count = subject.first.running_node_count;
         self.subjects.push(subject);
-        Ok((recordings, nodes))
+        Ok((recordings, node_count))
     }
 
     /// Runs the baselines of the command or of a test, and adds the plans for its calls to the agenda.
     fn plan(&mut self, test: Option<&str>) -> Result<(), RunnerError> {
-        let (recordings, nodes) = self.add_subject(test)?;
+        let (recordings, node_count) = self.add_subject(test)?;
 
         let mut planner = Planner::new(&self.context.options.selection);
         planner.state = std::mem::take(&mut self.agenda.planner_state);
-        planner.add(&recordings, test, nodes);
+        planner.add(&recordings, test, node_count);
         let plans = planner.finish();
         self.agenda.planner_state = planner.state;
 
@@ -192,12 +197,13 @@ impl<'a> Exploration<'a> {
             if self.results.runs.is_empty() || self.context.cancellation.is_canceled() {
                 return Err(error);
             }
-            // One broken test must not discard the results of all other tests.
+            // Skip the test, because one broken test must not discard the results of all other tests.
             self.context.add_note(&format!("A test is skipped: {error}"));
             self.skipped_tests.push(test);
         }
         self.agenda.tests.pop_front();
 
+        // Skipped tests go back on the saved agenda, so that a resumed exploration retries them.
         let mut saved_agenda = self.agenda.clone();
         saved_agenda.tests.extend(self.skipped_tests.clone());
         self.invocation.agenda = Some(saved_agenda);
@@ -231,6 +237,8 @@ impl<'a> Exploration<'a> {
         if !context.cancellation.is_interrupted() {
             result?;
         }
+
+        // Dropping the jobs stops their supervisors, and deletes their temporary files.
         self.jobs.clear();
         self.agenda.tests.extend(self.skipped_tests.drain(..));
 
@@ -253,9 +261,10 @@ impl<'a> Exploration<'a> {
     }
 
     fn run_required_plans(&mut self) -> Result<(), RunnerError> {
-        // Each test gets its first round before the next test is planned. Later rounds wait for all tests.
+        // Run only each test's first round before planning the next test, so that a short budget covers as
+        // many tests as possible. Later rounds run after all required tests have been planned.
         while self.agenda.required_tests_left() > 0 {
-            self.run_pending(Priority::Required, 1)?;
+            self.run_pending(Priority::Required, FIRST_ROUND)?;
             self.plan_next_test()?;
             self.context.output.save_invocation(&self.invocation)?;
         }
@@ -313,14 +322,14 @@ impl<'a> Exploration<'a> {
         indexes
     }
 
-    /// Runs the plans with these indexes. A test that has no baselines yet gets them just before its first
-    /// plan. Returns an error if the exploration is canceled.
+    /// Runs the plans with these indexes. If a plan's test has had no baselines yet, they run just before
+    /// that plan. Returns an error if the exploration is canceled.
     fn run_plans(&mut self, mut indexes: &[usize]) -> Result<(), RunnerError> {
         loop {
             let plans = &self.agenda.plans;
-            let ready =
+            let with_baselines =
                 indexes.iter().take_while(|&&index| find_subject(&self.subjects, &plans[index]).is_some());
-            let (ready, later) = indexes.split_at(ready.count());
+            let (ready, later) = indexes.split_at(with_baselines.count());
 
             Scheduler::new(self.context, &self.template, &self.subjects, plans, &mut self.results)
                 .run(&mut self.jobs, ready)?;
@@ -333,14 +342,14 @@ impl<'a> Exploration<'a> {
         }
     }
 
-    /// Returns a run of the whole command without a fault. With `--test`, the subjects are only single tests.
-    fn whole_command(&self) -> &TrialResult {
+    /// Returns a run of the whole command without a fault. With `--test`, that is the run of the test suite.
+    fn whole_command_run(&self) -> &TrialResult {
         self.suite_run.as_ref().unwrap_or_else(|| &self.subjects[0].first)
     }
 
     /// Reports whether each subject makes the same calls in all of its baselines.
     fn has_same_calls(&self) -> bool {
-        self.subjects.iter().all(|subject| subject.baseline.read().outline.is_some())
+        self.subjects.iter().all(|subject| subject.baseline.read().outline_digest.is_some())
     }
 
     fn required_plans(&self) -> impl Iterator<Item = &Plan> {
@@ -359,7 +368,7 @@ impl<'a> Exploration<'a> {
 
     /// Prints a summary of the baselines, followed by the notes about them.
     fn print_baseline(&self) {
-        let run = &self.whole_command().run;
+        let run = &self.whole_command_run().run;
         let calls = pluralize(run.recording.len(), "call");
         let tests = if self.suite_run.is_some() {
             format!(", in {}", pluralize(self.subjects.len() + self.agenda.required_tests_left(), "test"))
@@ -380,7 +389,7 @@ impl<'a> Exploration<'a> {
     /// them.
     fn print_estimate(&self, expected_seconds: f64) {
         let context = self.context;
-        let plans = self.required_plans().count();
+        let plan_count = self.required_plans().count();
         let rounds: BTreeSet<_> = self.required_plans().map(|plan| plan.failure.round()).collect();
         let time = human_duration(expected_seconds);
         let budget = human_duration(context.options.budget.as_secs_f64());
@@ -394,7 +403,7 @@ impl<'a> Exploration<'a> {
             String::new()
         };
         let message = format!(
-            "{plans} in {}, about {time} with {}{extra_time}; the budget is {budget}",
+            "{plan_count} in {}, about {time} with {}{extra_time}; the budget is {budget}",
             pluralize(rounds.len(), "round"),
             pluralize(self.jobs.len(), "job")
         );
@@ -405,7 +414,7 @@ impl<'a> Exploration<'a> {
             context.add_note(&format!(
                 "All plans need about {time}, so the budget of {budget} is enough for about {:.0} of them. The same command then \
                  continues. A larger --budget, --shard, --test or a shorter command cover more.",
-                plans as f64 * seconds_left / expected_seconds
+                plan_count as f64 * seconds_left / expected_seconds
             ));
         }
     }
@@ -418,7 +427,7 @@ fn job_count(options: &Options) -> usize {
     options.jobs.map_or_else(strongroom_os::cores::available, usize::from)
 }
 
-/// Reports whether different return codes for the same call have led to different results.
+/// Reports whether injecting different return codes into the same call has produced different results.
 fn distinguishes_return_codes(results: &Results) -> bool {
     let mut first_results = HashMap::new();
     results

@@ -17,7 +17,7 @@ pub struct PreviousExploration {
     pub(crate) plans: Vec<Plan>,
     /// The names of the plans, grouped by the finding that they triggered.
     triggers: Vec<Vec<String>>,
-    /// The finding that `--replay` names. `None` with `--failed`.
+    /// The finding that `--replay` selects. `None` with `--failed`.
     pub(crate) finding: Option<Finding>,
     /// The working directory of the previous exploration.
     pub directory: PathBuf,
@@ -49,7 +49,8 @@ impl PreviousExploration {
         let mut plans: Vec<Plan> = runs.iter().map(|run| run.plan.clone()).collect();
         let mut triggers = plan_names_by_finding(&runs);
 
-        // Plans that a previous `--failed` didn't get to belong to findings that are still open.
+        // If the previous exploration was itself a `--failed` run, the plans that it didn't get to belong to
+        // findings that are still open. Run them again, too.
         if invocation.is_rerun && finding.is_none() {
             plans.extend(report.left.iter().cloned());
             triggers.extend(report.left.iter().map(|plan| vec![plan.name.clone()]));
@@ -68,8 +69,8 @@ impl PreviousExploration {
         })
     }
 
-    /// Returns the names of all plans of the findings that `runs` didn't retest, because none of the
-    /// findings' faults fired.
+    /// Returns the names of the plans whose findings `runs` didn't retest. A finding is retested if the fault
+    /// of any of its plans fired.
     pub(crate) fn untried_plans<'a>(&self, runs: impl Iterator<Item = &'a Run>) -> Vec<&String> {
         let tried: Vec<_> =
             runs.filter(|run| run.result != RunResult::NotReached).map(|run| &run.plan.name).collect();

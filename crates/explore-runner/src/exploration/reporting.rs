@@ -16,9 +16,10 @@ impl Exploration<'_> {
     /// Builds the report, and saves it together with the files of its findings.
     pub(super) fn write_report(&self) -> Result<Report, RunnerError> {
         let context = self.context;
-        let (evaluated, left) = self.finished_runs_and_left_plans();
+        let (evaluated, left) = self.finished_runs_and_remaining_plans();
 
-        // If a cancellation left a finding unconfirmed, the next exploration must run its plan again.
+        // If a cancellation left a finding unconfirmed, the exploration is incomplete, so that the next one
+        // resumes it and runs that plan again.
         let awaits_confirmation =
             context.cancellation.is_canceled() && !self.results.runs.values().all(EvaluatedRun::is_final);
         let complete = left.is_empty() && self.agenda.required_tests_left() == 0 && !awaits_confirmation;
@@ -32,8 +33,8 @@ impl Exploration<'_> {
         context.output.remove_reports()?;
         self.save_findings(&mut findings, &evaluated, &runs)?;
 
-        // The notes are collected again, because later baselines can reveal more that varies between runs.
-        diagnosis::add_unreached_notes(context, &self.whole_command().run.recording);
+        // Collect the notes again, because further runs without a fault may have revealed more variation.
+        diagnosis::add_unreached_notes(context, &self.whole_command_run().run.recording);
         for subject in &self.subjects {
             diagnosis::add_baseline_notes(context, subject);
         }
@@ -55,7 +56,7 @@ impl Exploration<'_> {
     ///
     /// With `--failed`, the plans of a finding whose faults didn't fire count as not run, so that the finding
     /// isn't mistaken for fixed.
-    fn finished_runs_and_left_plans(&self) -> (Vec<EvaluatedRun>, Vec<Plan>) {
+    fn finished_runs_and_remaining_plans(&self) -> (Vec<EvaluatedRun>, Vec<Plan>) {
         let runs = &self.results.runs;
         let untried = match &self.context.options.previous {
             Some(previous) => previous.untried_plans(runs.values().map(|evaluated| &evaluated.run)),
@@ -104,7 +105,7 @@ impl Exploration<'_> {
         hints: Vec<Hint>,
     ) -> Report {
         let context = self.context;
-        let recording = &self.whole_command().run.recording;
+        let recording = &self.whole_command_run().run.recording;
 
         Report {
             complete,
@@ -118,7 +119,7 @@ impl Exploration<'_> {
             hints: hints.iter().map(|hint| hint.text.clone()).collect(),
             hint_details: hints,
             notes: context.notes.lock().clone(),
-            advice: context.host.advice(&self.whole_command().raw_recording),
+            advice: context.host.advice(&self.whole_command_run().raw_recording),
             coverage: coverage(recording, &runs),
             counts: counts(&runs, &left, &findings),
             untried_calls: self.untried_calls(&runs),
@@ -130,8 +131,8 @@ impl Exploration<'_> {
         }
     }
 
-    /// Returns the number of selected calls that no fault has hit, including the calls of tests without
-    /// plans.
+    /// Returns the number of selected calls that no fault has hit. This includes the calls of tests that
+    /// haven't been planned.
     fn untried_calls(&self, runs: &[Run]) -> usize {
         let in_unplanned_tests: usize = self.agenda.tests.iter().map(|test| test.calls).sum();
         let tried: HashSet<_> =
@@ -140,7 +141,7 @@ impl Exploration<'_> {
     }
 
     fn baseline_report(&self) -> BaselineReport {
-        let run = &self.whole_command().run;
+        let run = &self.whole_command_run().run;
         let printed = self.subjects.iter().map(|subject| {
             (subject.test.clone().unwrap_or_default(), subject.baseline.read().printed.clone())
         });
@@ -157,6 +158,7 @@ impl Exploration<'_> {
 /// Returns an error if a report has no findings only because its faults didn't fire. Such a report would look
 /// like a success.
 pub(super) fn check_faults_fired(context: &Context, report: &Report) -> Result<(), RunnerError> {
+    // With `--failed`, a plan that remains without a cancellation is one whose fault didn't fire.
     if context.options.previous.is_some()
         && let Some(plan) = report.left.first()
         && report.counts.findings == 0
@@ -165,8 +167,7 @@ pub(super) fn check_faults_fired(context: &Context, report: &Report) -> Result<(
         return Err(untried_finding_error(&plan.name));
     }
 
-    // Load plans have no fault that must fire, so they don't show whether the other plans reached their
-    // calls.
+    // Ignore the plans that only add load. They fail no call, so they don't show whether faults fire.
     let fault_runs: Vec<_> = report.runs.iter().filter(|run| !run.plan.is_load()).collect();
     let has_only_loads = fault_runs.is_empty() && !report.runs.is_empty();
     let has_fired = fault_runs.iter().any(|run| run.result != RunResult::NotReached);
@@ -210,7 +211,7 @@ fn counts(runs: &[Run], left: &[Plan], findings: &[Finding]) -> Counts {
     }
 }
 
-/// Returns the command that replays a finding. It names the output directory unless that is the default.
+/// Returns the command that replays a finding. It includes `--out` unless the directory is the default.
 fn replay_command(output_directory: &Path) -> String {
     let out_option = if output_directory == Path::new("explore.out") {
         String::new()

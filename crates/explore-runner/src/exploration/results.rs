@@ -1,4 +1,7 @@
 //! Collects the finished runs of an exploration, and keeps the best example of each finding.
+//!
+//! Runs that expose the same mistake have the same *cause*. A cause is *confirmed* once a run has reproduced
+//! it.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -14,7 +17,7 @@ const MAX_UNCONFIRMED_RESULTS: usize = 16;
 #[derive(Default)]
 pub(super) struct Results {
     pub(super) runs: BTreeMap<usize, EvaluatedRun>,
-    /// For the key of each confirmed cause, the index and the full result of its best example.
+    /// Maps the key of each confirmed cause to the index and the full result of its best example.
     examples: HashMap<String, (usize, TrialResult)>,
     /// The full results of the runs whose findings aren't confirmed.
     unconfirmed: HashMap<usize, TrialResult>,
@@ -24,12 +27,14 @@ pub(super) struct Results {
 }
 
 impl Results {
-    /// Reports whether a run is a finding, and ranks before every confirmed example of its cause.
+    /// Reports whether a run is a finding, and is a better example than any confirmed run with the same
+    /// cause.
     pub(super) fn is_best_example(&self, index: usize, run: &EvaluatedRun) -> bool {
         let Some(cause) = &run.cause else { return false };
         let Some((best, _)) = self.examples.get(&cause.key) else { return true };
 
-        // The order in which runs finish plays no part, so the report is the same for any number of jobs.
+        // Break ties by the plan's index and not by which run finished first, so that the report is the same
+        // for any number of jobs.
         (run.rank(), index) <= (self.runs[best].rank(), *best)
     }
 
@@ -40,7 +45,8 @@ impl Results {
 
     /// Reports whether a plan is likely to run into a deadlock that is already confirmed.
     pub(super) fn expects_deadlock(&self, plan: &Plan, has_server: bool) -> bool {
-        // Wherever an outage starts, it lasts until the command reaches the call after which it hangs.
+        // A command's outage lasts until the end of the run. So wherever it starts, it can also hit the call
+        // that causes the deadlock.
         let reaches_all_calls = plan.failure.spec().is_outage() && !has_server;
 
         self.examples.values().any(|(index, _)| {

@@ -1,6 +1,7 @@
 //! Resumes an exploration that was interrupted or ran out of budget.
 //!
-//! An exploration is only resumed if its fingerprint is unchanged. Otherwise all plans run again.
+//! An exploration is only resumed if its *fingerprint*, a hash of its command, options and calls, is
+//! unchanged. Otherwise all plans run again.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
@@ -16,8 +17,10 @@ use crate::error::RunnerError;
 use crate::output_directory::Invocation;
 
 impl Exploration<'_> {
-    /// Sets the invocation that the next exploration needs for resuming this one. With `--test`, also takes
-    /// over the plans of an unfinished exploration, or else moves the tests that had findings to the front.
+    /// Sets `self.invocation`, which the next exploration needs for resuming this one.
+    ///
+    /// With `--test`, also reuses the plans of an unfinished exploration. If there is none, the tests that
+    /// had findings last time move to the front.
     pub(super) fn prepare_resume(&mut self) {
         let options = &self.context.options;
         let is_rerun = options.previous.is_some();
@@ -35,13 +38,14 @@ impl Exploration<'_> {
             self.agenda = agenda.clone();
             self.invocation.agenda = Some(agenda);
         } else if options.shard.is_none() {
-            // Shards keep the original order, because all of them must distribute the plans in the same way.
+            // With `--shard`, tests aren't reordered, because all shards must distribute the plans
+            // identically.
             let tests = self.agenda.tests.make_contiguous();
             tests.sort_by_key(|test| (!test.is_required, !self.history.has_finding_in(&test.name)));
         }
     }
 
-    /// Takes over the runs of an unfinished exploration if they are still valid, and records in the output
+    /// Reuses the runs of an unfinished exploration if they are still valid, and records in the output
     /// directory that this exploration has started.
     pub(super) fn resume(&mut self) -> Result<(), RunnerError> {
         let context = self.context;
@@ -67,7 +71,8 @@ impl Exploration<'_> {
         if examples.iter().any(|(key, index)| self.has_lost_cause(*index, key)) {
             context.add_note("A finding of the unfinished exploration is gone, so all plans run again.");
         } else {
-            // The earlier runs overwrite the repetitions, which a cancellation may have left unconfirmed.
+            // Replace the repetitions with the earlier runs, because a cancellation may have left a
+            // repetition unconfirmed.
             self.results.runs.extend(previous_runs);
         }
 
@@ -107,17 +112,17 @@ impl Exploration<'_> {
     }
 
     /// Returns a hash of everything that determines the results: the command and its files, the options, and
-    /// the calls of the baselines.
+    /// the calls that the command makes without a fault.
     fn fingerprint(&self) -> String {
         let options = &self.context.options;
         let calls: Vec<_> =
-            self.subjects.iter().map(|subject| subject.baseline.read().outline.clone()).collect();
-        // With `--test`, plans are saved instead of recomputed, so the options that select them must not
-        // change.
+            self.subjects.iter().map(|subject| subject.baseline.read().outline_digest.clone()).collect();
+        // With `--test`, the saved plans are reused instead of recomputed, so the fingerprint must also cover
+        // the options that select them.
         let tests = options.test.as_ref().map(|_| (&self.agenda.tests, &options.selection, options.shard));
         let command = (&options.command, &options.directory, named_file_versions(options), calls, tests);
 
-        let runs = (
+        let run_options = (
             &options.setup,
             &options.check,
             &options.test,
@@ -130,7 +135,7 @@ impl Exploration<'_> {
         );
         let cluster = (self.context.host.fingerprint(), &options.faults, options.aws, options.in_place);
 
-        digest(&format!("{:?}", (env!("CARGO_PKG_VERSION"), command, runs, cluster)))
+        digest(&format!("{:?}", (env!("CARGO_PKG_VERSION"), command, run_options, cluster)))
     }
 }
 
@@ -147,8 +152,8 @@ fn best_examples(runs: &BTreeMap<usize, EvaluatedRun>) -> HashMap<&String, usize
     examples
 }
 
-/// Returns the size and the modification time of the twin file, and of each file that the command or the
-/// server's command line names.
+/// Returns the size and the modification time of each file that the command or the server's command line
+/// names, and of the `--twin` file, which describes the device that the cluster imitates.
 fn named_file_versions(options: &Options) -> Vec<(u64, Option<SystemTime>)> {
     // With `--in-place`, the command may modify the files in its arguments, so only the program itself
     // counts.

@@ -1,4 +1,7 @@
-//! Distributes plans over the jobs, and confirms each new finding by repeating its run.
+//! Distributes fault plans over the jobs, and confirms each new finding by repeating its run.
+//!
+//! A *job* is a worker that performs one run at a time. Runs are compared with the *baseline*, the behavior
+//! without faults. A finding's *symptom* identifies the way in which the program is stuck.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -36,9 +39,9 @@ pub(super) struct Scheduler<'a> {
     subjects: &'a [Subject],
     /// All plans of the exploration. `queue` and `results` refer to plans by their index in this slice.
     plans: &'a [Plan],
-    /// Ordinary runs hold this lock in shared mode. A confirmation holds it exclusively if the load from
-    /// other runs could have caused the finding.
-    machine: RwLock<()>,
+    /// Ordinary runs hold this lock in shared mode. If the CPU load from other runs could have caused a
+    /// finding, its confirmation holds the lock exclusively.
+    machine_lock: RwLock<()>,
     results: Mutex<&'a mut Results>,
     queue: Mutex<VecDeque<usize>>,
     /// The number of plans that are queued or running.
@@ -58,7 +61,7 @@ impl<'a> Scheduler<'a> {
             template,
             subjects,
             plans,
-            machine: RwLock::new(()),
+            machine_lock: RwLock::new(()),
             results: Mutex::new(results),
             queue: Mutex::default(),
             remaining: AtomicUsize::new(0),
@@ -73,6 +76,7 @@ impl<'a> Scheduler<'a> {
 
         thread::scope(|scope| {
             let threads: Vec<_> = jobs.iter_mut().map(|job| scope.spawn(|| self.work(job))).collect();
+            // Join all threads before returning the first error.
             let results: Vec<_> =
                 threads.into_iter().map(|thread| thread.join().expect("a run doesn't panic")).collect();
             results.into_iter().collect()
@@ -88,7 +92,7 @@ impl<'a> Scheduler<'a> {
             let result = self.run_plan(job, index);
             self.context.progress.clear_activity(job.number);
 
-            // A run that a cancellation aborted also returns an error, which is ignored.
+            // After a cancellation, an error only means that the run was aborted, so it's ignored.
             if result.is_err() && !cancellation.is_canceled() {
                 cancellation.cancel(CancelReason::Error);
                 return result;
@@ -99,7 +103,7 @@ impl<'a> Scheduler<'a> {
 
     fn run_plan(&self, job: &mut Job, index: usize) -> Result<(), RunnerError> {
         let plan = &self.plans[index];
-        let shared = self.machine.read();
+        let shared = self.machine_lock.read();
 
         let result = self.first_run(job, plan)?;
         let (verdict, evaluated) = self.evaluate(plan, &result);
@@ -109,20 +113,22 @@ impl<'a> Scheduler<'a> {
 
         // The run is stored as unconfirmed, so that it's reported even if the exploration is canceled now.
         self.print_cause(SUSPECTED, &verdict, plan);
-        self.results.lock().add(index, EvaluatedRun::new(plan, &result.run, &verdict, false), result.clone());
+        let confirmed = false;
+        let unconfirmed = EvaluatedRun::new(plan, &result.run, &verdict, confirmed);
+        self.results.lock().add(index, unconfirmed, result.clone());
 
-        // Load can't make a server reject every request promptly and in the same way, so such a finding is
-        // confirmed while other runs continue.
+        // A busy machine can't make a server reject every request promptly and in the same way, so such a
+        // finding is confirmed without pausing the other jobs.
         if result.run.server.is_some() && verdict.result == RunResult::Lasting && !verdict.is_uncertain {
             return self.confirm(job, index, result, verdict.cause.as_ref());
         }
 
         drop(shared);
         self.context.progress.set_activity(job.number, &format!("waiting to confirm {}", plan.name));
-        let _exclusive = self.machine.write();
+        let _exclusive = self.machine_lock.write();
 
-        // While this job waited for the lock, another job may have confirmed the cause or refined the
-        // baseline.
+        // Evaluate the run again. While this job waited for the lock, another job may have confirmed the
+        // cause or refined the baseline.
         let (verdict, evaluated) = self.evaluate(plan, &result);
         if !self.needs_confirmation(index, &evaluated) {
             return self.finish(index, &verdict, evaluated, result);
@@ -146,7 +152,8 @@ impl<'a> Scheduler<'a> {
         };
         let trial = Trial { can_stop: Some(&can_stop), ..subject.trial(self.context, Some(plan)) };
 
-        // A plan that will probably hit a known deadlock first gets a short time limit.
+        // Try a short time limit first if the plan will probably hit a known deadlock. If that result is
+        // inconclusive, the plan runs again with the full limit.
         let short_limit = subject.short_timeout();
         if short_limit < trial.time_limit && self.expects_deadlock(plan) {
             let result = self.run_trial(job, Trial { time_limit: short_limit, ..trial }, &plan.name)?;
@@ -216,7 +223,8 @@ impl<'a> Scheduler<'a> {
                 self.print_cause(DISMISSED, &first_verdict, plan);
             }
 
-            // Only the first run waited for the full time, so it's the better example.
+            // The repetition was stopped early. Keep the first run as the example, because it waited the full
+            // time.
             if evaluated.confirmed && repeated.is_cut_short {
                 return self.finish(index, &first_verdict, first_evaluated, first);
             }
@@ -238,13 +246,15 @@ impl<'a> Scheduler<'a> {
         verdict.cause.is_some_and(|cause| cause.symptom == expected.symptom)
     }
 
-    /// Describes the finding of a run, or returns `None` if the latest baseline shows that it's no finding.
+    /// Describes the finding of a run. Returns `None` if the run is no finding according to the current
+    /// baseline.
     fn describe_finding(&self, plan: &Plan, result: &TrialResult) -> Option<String> {
         let verdict = self.subject(plan).evaluate(self.context, plan, &result.run);
         verdict.cause.is_some().then(|| format!("{}: {}", verdict.result, verdict.reason))
     }
 
-    /// Runs the command without a fault, and adds the run to the baseline. Returns false if the run fails.
+    /// Runs the command without a fault, and returns whether it succeeded. A successful run is added to the
+    /// baseline.
     fn run_baseline(&self, job: &mut Job, subject: &Subject, activity: &str) -> Result<bool, RunnerError> {
         let run = self.run_trial(job, subject.trial(self.context, None), activity)?.run;
 
@@ -280,7 +290,7 @@ impl<'a> Scheduler<'a> {
     /// Reports whether a run must be repeated, because it would become the example of its finding.
     fn needs_confirmation(&self, index: usize, evaluated: &EvaluatedRun) -> bool {
         let results = self.results.lock();
-        // A better example of a confirmed hang isn't worth waiting for another timeout.
+        // Don't repeat a hang whose cause is already confirmed. A better example isn't worth another timeout.
         let is_confirmed_hang =
             evaluated.run.result == RunResult::Hang && results.has_confirmed_cause(evaluated);
         results.is_best_example(index, evaluated) && !is_confirmed_hang

@@ -1,4 +1,5 @@
-//! The subject of a plan: the whole command or one of its tests, together with its baseline.
+//! The *subject* of a fault plan is what the plan runs: the whole command, or one of its tests. Each subject
+//! has its own *baseline*, its behavior without faults, from which the limits for its runs are derived.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use strongroom_explore::{
 };
 
 use crate::Context;
-use crate::trial::{SecondRunPolicy, Trial, TrialResult, load_request_count};
+use crate::trial::{SecondRunPolicy, ServerTimes, Trial, TrialResult, load_request_count};
 
 /// A run counts as hanging after three times the baseline's duration plus this margin.
 const HANG_TIMEOUT_MARGIN: Duration = Duration::from_secs(15);
@@ -42,7 +43,7 @@ impl Subject {
 
         let mut default_timeout = hang_timeout(baseline.seconds);
         if plan.is_some_and(Plan::is_aws) {
-            // In an outage, the SDK also backs off for a second or two in every call.
+            // Add two seconds for each call, because during an outage the SDK backs off in every call.
             let aws_calls = self.first.run.recording.aws_calls() as u64;
             default_timeout += SDK_RETRY_ALLOWANCE + Duration::from_secs(2 * aws_calls);
         }
@@ -54,6 +55,7 @@ impl Subject {
         };
         let second_run = match plan {
             None => SecondRunPolicy::Never,
+            // This command always fails after a successful run, so a second run would prove nothing then.
             Some(_) if baseline.fails_second_run => SecondRunPolicy::AfterFailure,
             Some(_) => SecondRunPolicy::AfterFailureOrTokenChange,
         };
@@ -65,10 +67,12 @@ impl Subject {
             check_limit: hang_timeout(self.first.check_seconds()),
             recording_limit,
             second_run,
-            server_times: baseline
-                .server
-                .as_ref()
-                .and_then(|server| Some((server.ready_after?, server.request_seconds))),
+            server_times: baseline.server.as_ref().and_then(|server| {
+                Some(ServerTimes {
+                    startup_seconds: server.ready_after?,
+                    request_seconds: server.request_seconds,
+                })
+            }),
             can_stop: None,
         }
     }
@@ -93,7 +97,8 @@ impl Subject {
     /// Estimates the time that a job needs for a plan.
     pub(super) fn expected_seconds(&self, plan: &Plan) -> f64 {
         let failure = plan.failure.spec();
-        // If the command changes the token, most of its runs are followed by a second run.
+        // If the command changes the token, many of its runs are followed by a second run. Assume half of
+        // them.
         let second_run = if self.first.has_changed_token { self.first.run.ended.seconds / 2.0 } else { 0.0 };
 
         let per_request = self.first.run.server.as_ref().map_or(0.0, |server| server.request_seconds);
@@ -108,7 +113,7 @@ pub(super) fn hang_timeout(seconds: f64) -> Duration {
     Duration::from_secs_f64(3.0 * seconds) + HANG_TIMEOUT_MARGIN
 }
 
-/// Returns the subject that a plan belongs to, or `None` if that subject has no baselines yet.
+/// Returns the subject that a plan belongs to, or `None` if that subject hasn't run without faults yet.
 pub(super) fn find_subject<'a>(subjects: &'a [Subject], plan: &Plan) -> Option<&'a Subject> {
     subjects.iter().find(|subject| subject.test == plan.test)
 }

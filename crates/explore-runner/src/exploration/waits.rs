@@ -1,6 +1,7 @@
 //! Tracks the symptoms from which a program doesn't recover, so that later runs need not wait for a recovery.
 //!
-//! A program may reconnect on a timer, so each symptom must be waited out in full once.
+//! A *symptom* identifies the way in which a program is stuck after a fault. The first run with a symptom
+//! must wait for the full time, because the program may reconnect on a timer.
 
 use std::collections::HashSet;
 
@@ -16,8 +17,7 @@ pub(super) struct Waits {
 }
 
 impl Waits {
-    /// Reports whether a run with this symptom can be stopped, because the program has never recovered from
-    /// it.
+    /// Reports whether waiting is pointless: the symptom has outlasted a full wait, and has never gone away.
     pub(super) fn is_futile(&self, symptom: &str) -> bool {
         self.persistent.contains(symptom) && !self.transient.contains(symptom)
     }
@@ -32,9 +32,10 @@ impl Waits {
     }
 }
 
-/// Reports whether a run with a shortened time limit would have had the same result with the full limit. That
-/// isn't certain for a server that stays down, because a shorter limit also gives it fewer requests to
-/// recover.
+/// Reports whether a run with a shortened time limit would have had the same result with the full limit.
+///
+/// That isn't certain if the run timed out, or if it ended before its fault fired. Nor is it certain for a
+/// server that stays down, because a shorter limit also gives the server fewer requests in which to recover.
 pub(super) fn holds_despite_short_limit(result: RunResult, has_timed_out: bool) -> bool {
     !has_timed_out && !matches!(result, RunResult::NotReached | RunResult::Lasting)
 }

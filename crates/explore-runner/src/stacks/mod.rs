@@ -24,12 +24,14 @@ use crate::{Context, file_error, supervisor};
 const STACKS_DIRECTORY: &str = "stacks";
 /// The maximum size of a stack file, in bytes. Larger files are ignored.
 const MAX_FILE_SIZE: u64 = 256 << 10;
+/// The mode of the directory for stack files: all users can create files, but only the owner can list them.
+const STACKS_DIRECTORY_MODE: u32 = 0o1733;
 
-/// The resolved frames, by binary and address. Most runs find all of their addresses here, and open no
-/// binary.
+/// Maps the path of a binary and an address in it to the resolved frames. Most runs find all of their
+/// addresses here, and don't have to open any binary.
 pub(crate) type SymbolCache = Mutex<HashMap<(String, u64), Vec<Frame>>>;
 
-/// Parses the stack files of one run, and keeps the binaries open that it has needed so far.
+/// Parses the stack files of one run. A binary is opened when it's first needed, and then stays open.
 struct StackParser<'a> {
     context: &'a Context,
     job: &'a Job,
@@ -45,10 +47,10 @@ pub(crate) fn prepare(context: &Context, job: &Job) -> Result<Vec<(OsString, OsS
     }
 
     // The directory is writable by all, because a server that root starts may run its workers as another
-    // user. Other users can only reach the directory if the job belongs to root.
+    // user. This is safe because other users can't enter the job's directory unless it belongs to root.
     let directory = job.directory.join(STACKS_DIRECTORY);
     tree::recreate_directory(&directory)
-        .and_then(|()| fs::set_permissions(&directory, Permissions::from_mode(0o1733)))
+        .and_then(|()| fs::set_permissions(&directory, Permissions::from_mode(STACKS_DIRECTORY_MODE)))
         .map_err(file_error("made", &directory))?;
 
     Ok(vec![(VARIABLE.into(), directory.into())])
@@ -61,7 +63,7 @@ pub(crate) fn set_breakpoint(job: &Job, fault_line: usize) -> Result<(), RunnerE
 }
 
 /// Attaches the saved stacks to the calls of a recording, and records which processes exited with an error.
-/// Returns the run's crashes, sorted by the names of their files, which contain the process IDs.
+/// Returns the run's crashes, in the order of their file names.
 pub(crate) fn read(context: &Context, job: &Job, recording: &mut Recording) -> Vec<Crash> {
     let directory = job.directory.join(STACKS_DIRECTORY);
     let files = tree::list(&directory, |_, file| file.kind == tree::Kind::File && file.size <= MAX_FILE_SIZE);
@@ -97,7 +99,7 @@ impl StackParser<'_> {
 
         // The first frame is skipped, because it's only the address to which the signal handler would return.
         let (python, native): (Vec<_>, Vec<_>) = lines.skip(1).partition(|line| line.starts_with("python"));
-        Some(Crash { signal, script: self.parse_stack(python), stack: self.parse_stack(native) })
+        Some(Crash { signal, python_stack: self.parse_stack(python), stack: self.parse_stack(native) })
     }
 
     fn parse_stack<'l>(&mut self, lines: impl IntoIterator<Item = &'l str>) -> Stack {
@@ -142,8 +144,8 @@ impl StackParser<'_> {
     }
 }
 
-/// Removes the directory of any job, or its working directory, from the start of a path. The path can belong
-/// to another job, because `--setup` may have compiled the program there.
+/// Removes a job's directory from the start of a path, together with the subdirectory for the working
+/// directory. The path can belong to any job, because `--setup` may have compiled the program in another one.
 fn strip_job_directory(path: &str) -> Option<&str> {
     let (_, after_prefix) = path.split_once(supervisor::DIRECTORY_PREFIX)?;
     let (_, in_job) = after_prefix.split_once('/')?;

@@ -12,8 +12,8 @@ use strongroom_explore::Frame;
 pub(super) struct Binary {
     name: String,
     debug_info: Option<Loader>,
-    /// The address range and the mangled name of each function. Lookups need the range: a stripped library
-    /// has symbols only for its exports, so the nearest symbol would often be the wrong one.
+    /// The address range and the mangled name of each function. A lookup by the nearest start address would
+    /// often be wrong, because a stripped library has symbols only for its exports.
     symbols: Vec<(Range<u64>, String)>,
 }
 

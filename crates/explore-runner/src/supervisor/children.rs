@@ -52,7 +52,7 @@ pub(super) fn become_subreaper() {
 pub(super) fn kill_all(spared: impl IntoIterator<Item = Pid>) -> Vec<String> {
     let mut skipped: Vec<Pid> = spared.into_iter().collect();
     let mut names = Vec::new();
-    let mut found_token_daemon = false;
+    let mut has_found_token_daemon = false;
 
     loop {
         let mut children = list_children();
@@ -63,20 +63,22 @@ pub(super) fn kill_all(spared: impl IntoIterator<Item = Pid>) -> Vec<String> {
 
         for child in children {
             if is_token_daemon(child.pid) {
-                found_token_daemon = true;
+                has_found_token_daemon = true;
             } else if !child.is_zombie {
                 names.push(child.name);
             }
 
             match kill_process(child.pid, Signal::KILL) {
                 Ok(()) => _ = rustix::io::retry_on_intr(|| waitpid(Some(child.pid), WaitOptions::empty())),
-                // The child belongs to another user, for example because it was started with sudo.
+                // Skip a child that can't be killed, or the loop would never end. It belongs to another user,
+                // for example because it was started with sudo.
                 Err(_) => skipped.push(child.pid),
             }
         }
     }
 
-    if found_token_daemon && let Some(daemons) = DAEMONS.get() {
+    // A daemon that was killed couldn't delete its own files.
+    if has_found_token_daemon && let Some(daemons) = DAEMONS.get() {
         (daemons.clean_up_tokens)();
     }
     names
@@ -104,8 +106,8 @@ pub(super) fn running(excluded: Option<Pid>) -> Vec<Pid> {
         .collect()
 }
 
-/// Reports whether a process is the daemon of a SoftHSM token. The module starts such daemons without the
-/// command's knowledge, so they don't count as the command's processes.
+/// Reports whether a process is the daemon of a SoftHSM token. Strongroom's PKCS#11 module starts such
+/// daemons without the command's knowledge, so they don't count as the command's processes.
 fn is_token_daemon(pid: Pid) -> bool {
     let command_line = fs::read(format!("/proc/{}/cmdline", pid.as_raw_nonzero())).unwrap_or_default();
     command_line.split(|byte| *byte == 0).skip(1).take(2).eq([&b"serve"[..], b"--token"])
@@ -123,7 +125,7 @@ fn read_child(entry: &fs::DirEntry, parent_pid: &str) -> Option<ChildProcess> {
     let stat = String::from_utf8_lossy(&stat);
 
     // The format is "pid (name) state parent ..." (proc_pid_stat(5)). The name can contain any character,
-    // including a parenthesis.
+    // including a parenthesis, so it ends at the last one.
     let (name, rest) = stat.split_once('(')?.1.rsplit_once(')')?;
     let mut fields = rest.split_whitespace();
     let state = fields.next()?;

@@ -1,5 +1,5 @@
-//! The supervisor: a helper process that runs the programs of one job, and owns the job's temporary
-//! directory.
+//! The *supervisor*: a helper process that runs the programs of one *job* (a worker that performs one run at
+//! a time), and owns the job's temporary directory.
 //!
 //! The supervisor is a separate process for two reasons:
 //!
@@ -64,13 +64,16 @@ pub struct Daemons {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Starts a daemon in the job's home directory. The response is the daemon's [`Status`].
+    ///
+    /// `aws` enables the AWS APIs. Unless `keeps_home` is set, the daemon is a temporary one (see
+    /// [`Launch`]).
     StartDaemon { aws: bool, keeps_home: bool },
     /// Runs a program to completion. The response is its exit status and output.
     Run(Program),
     /// Starts a server, which keeps running while other programs run.
     StartServer(Program),
-    /// Like `StartServer`, but for a program that is started many times. The program isn't registered with
-    /// the daemon, which would keep a file descriptor for each start.
+    /// Like `StartServer`, but for a program that is started many times. The program's process ID isn't sent
+    /// to the daemon, which would keep a file descriptor open for each of them.
     StartInBackground(Program),
     /// Queries the [`ServerState`].
     CheckServer,
@@ -119,15 +122,16 @@ pub fn serve(daemons: Daemons) {
 }
 
 fn set_up_process() {
-    // In a session of its own, the supervisor isn't killed by Ctrl-C or by a signal to `explore`'s process
-    // group before it has cleaned up.
+    // Start a new session, so that Ctrl-C or a signal to `explore`'s process group doesn't kill the
+    // supervisor before it has cleaned up.
     let _ = setsid();
     children::become_subreaper();
 
     // Core dumps are disabled, because a command that crashes in every run would fill the disk.
     let _ = setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
 
-    // A termination signal closes standard input, which leads to the normal cleanup.
+    // On a termination signal, close standard input. That ends the request loop, and the normal cleanup
+    // follows.
     if let Ok(mut signals) = Signals::new([SIGHUP, SIGINT, SIGTERM]) {
         thread::spawn(move || {
             for _ in signals.forever() {
@@ -164,7 +168,8 @@ impl Supervisor<'_> {
 
     fn start_daemon(&mut self, aws: bool, keeps_home: bool) -> Result<Status, RunnerError> {
         let home = Home::new(self.directory.join(HOME_DIRECTORY));
-        let (mut child, status) = (self.launch)(&home, aws, !keeps_home)?;
+        let is_temporary = !keeps_home;
+        let (mut child, status) = (self.launch)(&home, aws, is_temporary)?;
 
         self.daemon = Some(RunningDaemon { pid: Pid::from_child(&child), input: child.stdin.take() });
         Ok(status)
@@ -183,8 +188,8 @@ fn start_server(
 
 fn respond<T: Serialize>(result: Result<T, RunnerError>) {
     let line = serde_json::to_string(&result).expect("answers have texts and numbers");
-    // The write fails if `explore` has exited. Standard input is then closed, too, which ends the request
-    // loop.
+    // An error is ignored. It means that `explore` has exited, which also closes standard input and so ends
+    // the request loop.
     let _ = writeln!(io::stdout(), "{line}");
 }
 
@@ -210,7 +215,8 @@ fn create_job_directory() -> Result<(PathBuf, File), RunnerError> {
 }
 
 fn create_locked_directory(parent: &Path) -> io::Result<(PathBuf, File)> {
-    // A server that root starts may switch to another user, who must still be able to traverse the directory.
+    // A server that root starts may switch to another user, so root's directory can be traversed by all
+    // users.
     let mode = Permissions::from_mode(if geteuid().is_root() { 0o711 } else { 0o700 });
     let directory = tempfile::Builder::new().prefix(DIRECTORY_PREFIX).permissions(mode).tempdir_in(parent)?;
 
@@ -230,6 +236,7 @@ pub(crate) fn remove_abandoned() {
                 .metadata()
                 .is_ok_and(|metadata| metadata.is_dir() && metadata.uid() == geteuid().as_raw());
 
+        // A running supervisor holds the lock, so a directory whose lock is free has been abandoned.
         if is_own_job && File::open(entry.path().join(LOCK_FILE)).is_ok_and(|lock| lock.try_lock().is_ok()) {
             // If the deletion fails, the next exploration tries again.
             let _ = tree::remove(&entry.path());

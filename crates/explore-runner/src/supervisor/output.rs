@@ -1,5 +1,5 @@
-//! Captures the standard output and standard error of a program. Of a long output, only the start and the end
-//! are kept.
+//! Captures the standard output and standard error of a program. If the output is long, only its start and
+//! its end are kept.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -33,7 +33,7 @@ struct Stream {
     head: Vec<u8>,
     tail: VecDeque<u8>,
     /// The number of captured bytes, including those that were dropped between `head` and `tail`.
-    total: u64,
+    total_bytes: u64,
     is_capturing: bool,
 }
 
@@ -52,7 +52,7 @@ impl Streams {
     }
 
     pub(super) const fn total_bytes(&self) -> u64 {
-        self.stdout.total + self.stderr.total
+        self.stdout.total_bytes + self.stderr.total_bytes
     }
 
     /// Reads the output that is available, without blocking.
@@ -98,7 +98,8 @@ impl Streams {
         self.read();
         let is_truncated = self.stdout.is_truncated();
 
-        // Each job has a different directory. A placeholder makes the outputs of different jobs comparable.
+        // Each job (parallel worker) has its own directory. Replace it with a placeholder, so that the
+        // outputs of different jobs can be compared.
         let job_directory = job_directory.to_string_lossy();
         let stdout = self.stdout.into_text().replace(&*job_directory, "$RUN");
         let stderr = self.stderr.into_text().replace(&*job_directory, "$RUN");
@@ -109,12 +110,13 @@ impl Streams {
 
 impl Stream {
     fn new(pipe: Option<OwnedFd>) -> Self {
+        // A pipe that can't be made nonblocking is dropped, because reading it could block the supervisor.
         let pipe = pipe.filter(|pipe| ioctl_fionbio(pipe, true).is_ok()).map(File::from);
-        Self { pipe, head: Vec::new(), tail: VecDeque::new(), total: 0, is_capturing: true }
+        Self { pipe, head: Vec::new(), tail: VecDeque::new(), total_bytes: 0, is_capturing: true }
     }
 
     fn is_truncated(&self) -> bool {
-        self.total > 2 * KEPT_BYTES as u64
+        self.total_bytes > 2 * KEPT_BYTES as u64
     }
 
     fn read(&mut self) {
@@ -136,7 +138,7 @@ impl Stream {
         if !self.is_capturing {
             return;
         }
-        self.total += bytes.len() as u64;
+        self.total_bytes += bytes.len() as u64;
 
         let (for_head, for_tail) = bytes.split_at(bytes.len().min(KEPT_BYTES - self.head.len()));
         self.head.extend_from_slice(for_head);
@@ -146,7 +148,7 @@ impl Stream {
 
     fn into_text(mut self) -> String {
         if self.is_truncated() {
-            let omitted = self.total - 2 * KEPT_BYTES as u64;
+            let omitted = self.total_bytes - 2 * KEPT_BYTES as u64;
             self.head.extend(format!("\n[{omitted} bytes are left out]\n").bytes());
         }
         self.head.extend(self.tail);

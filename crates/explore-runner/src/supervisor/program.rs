@@ -43,7 +43,8 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    /// Runs the program, and then kills the processes that it left behind. The daemon and the server survive.
+    /// Runs the program, and then kills the processes that it left behind. Strongroom's daemon and the user's
+    /// server are spared.
     pub(super) fn run(
         &self,
         job_directory: &Path,
@@ -56,6 +57,7 @@ impl Program {
         let exit = self.wait(pid, &mut streams, job_directory, server.as_deref_mut());
         let seconds = started_at.elapsed().as_secs_f64();
 
+        // After a regular exit, the program's children may still be writing its output.
         if exit.is_some_and(|exit| !exit.is_stopped()) {
             let exited_at = Instant::now();
             while streams.is_open() && exited_at.elapsed() < DRAIN_TIMEOUT {
@@ -64,8 +66,8 @@ impl Program {
         }
 
         let survivors = if server.is_some() {
-            // The server's processes must survive, so only the program's own group is killed. This usually
-            // fails because the group is already empty.
+            // The server's processes must survive, so only the program's own process group is killed. An
+            // error is ignored, because the group is usually empty already.
             let _ = kill_process_group(pid, Signal::KILL);
             Vec::new()
         } else {
@@ -76,7 +78,8 @@ impl Program {
         Ok(streams.into_result(job_directory, exit, seconds, survivors))
     }
 
-    /// Starts the program, and registers it with the daemon, which kills it if the supervisor is killed.
+    /// Starts the program, and writes its process ID to the daemon's standard input. The daemon then kills
+    /// the program if the supervisor is killed.
     pub(super) fn start(&self, daemon_input: Option<&mut ChildStdin>) -> Result<(Pid, Streams), RunnerError> {
         let mut child = self.spawn().map_err(|error| {
             let hint =
@@ -122,8 +125,8 @@ impl Program {
         let mut next_measurement = MIN_MEASURE_INTERVAL;
 
         while streams.poll(pidfd.as_ref()) {
-            // Orphans are reaped promptly, because a script that stops a server waits until its process is
-            // gone.
+            // Reap all children and not only the program. A script that stops a background process waits
+            // until that process is gone, which a zombie isn't.
             let exited = children::reap();
             if let Some(server) = &mut server {
                 server.update(exited.iter().filter(|(child, _)| *child != pid));

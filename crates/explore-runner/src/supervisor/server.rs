@@ -1,4 +1,4 @@
-//! Tracks the server of a run (`--server`), which keeps running while request commands come and go.
+//! Tracks the user's server (`--server`), which keeps running while other programs send it requests.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -39,7 +39,8 @@ impl Server {
         self.streams.read();
 
         for (pid, exit) in exited {
-            // The first failure is kept. A successful exit can be replaced, because a daemon can crash later.
+            // Keep the first failure. Exit code 0 can be replaced, because a server that has daemonized can
+            // still crash later.
             let has_failed = self.exit.is_some_and(|exit| exit != Exit::Code(0));
             if !has_failed && (*pid == self.pid || exit.crash().is_some()) {
                 self.exit = Some(*exit);
@@ -58,7 +59,8 @@ impl Server {
 
         match self.exit {
             None => ServerState::Running,
-            // The first process has only just exited, so the remaining processes haven't been listed yet.
+            // The first process has only just exited, so the other processes weren't listed above. Check
+            // again.
             Some(Exit::Code(0)) if was_running => self.state(daemon),
             Some(Exit::Code(0)) if has_processes => ServerState::Daemonized,
             Some(exit) => ServerState::Exited(exit),

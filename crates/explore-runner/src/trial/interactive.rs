@@ -1,5 +1,5 @@
-//! Replays a plan on the user's terminal, in a debugger or a shell. Such a run has no time limit, and isn't
-//! evaluated.
+//! Replays a fault plan on the user's terminal, in a debugger or a shell. Such a run has no time limit, and
+//! its result isn't evaluated.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
@@ -14,14 +14,14 @@ use strongroom_explore::{Load, Plan, Recording};
 use strongroom_os::terminal::quoted_path;
 
 use super::requests::{REQUESTS_DURING_OUTAGE, concurrent_argv};
-use super::{ActiveTrial, Trial};
+use super::{ActiveTrial, NO_TIME_LIMIT, Trial};
 use crate::debugger::{Debugger, GDB_SCRIPT, simple_command};
 use crate::job::{Job, quote_argv};
 use crate::supervisor::{DescendantGuard, Request, ServerState};
 use crate::workspace::template::Template;
 use crate::{Context, RunnerError, file_error, stacks};
 
-/// How often the runner checks whether the debugger or the current request has exited.
+/// How often to check whether the debugger or the current request has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The minimum time between two requests to a server.
 const MIN_REQUEST_INTERVAL: Duration = Duration::from_millis(500);
@@ -40,7 +40,7 @@ pub(crate) fn debug(context: &Context, debugger: &Debugger, plan: &Plan) -> Resu
     context.progress.clear_activity(job.number);
 
     let argv = context.argv_for(plan.test.as_deref());
-    let trial = Trial { plan: Some(plan), ..Trial::new(&argv, Duration::ZERO) };
+    let trial = Trial { plan: Some(plan), ..Trial::new(&argv, NO_TIME_LIMIT) };
     let mut active = ActiveTrial::start(context, &template, &mut job, trial)?;
     let mut child = active.start_debugger(debugger, plan)?;
 
@@ -60,15 +60,16 @@ impl ActiveTrial<'_> {
     /// Starts the debugger with the command, or with the server if there is one.
     fn start_debugger(&self, debugger: &Debugger, plan: &Plan) -> Result<Child, RunnerError> {
         let context = self.context;
-        if self.find_in_job(&self.trial.argv[0]).is_none() {
+        if self.find_program_of_run(&self.trial.argv[0]).is_none() {
             return Err(missing_program(&self.trial.argv[0], "build it, or give another command after --"));
         }
 
         let command = quote_argv(self.trial.argv);
         let line = context.options.server.as_ref().unwrap_or(&command);
         let program = simple_command(line).and_then(|line| line.split_whitespace().next());
-        let is_binary =
-            program.and_then(|name| self.find_in_job(name.as_ref())).is_some_and(|path| is_elf(&path));
+        let is_binary = program
+            .and_then(|name| self.find_program_of_run(name.as_ref()))
+            .is_some_and(|path| is_elf(&path));
 
         let script = self.job.directory.join("follow.gdb");
         fs::write(&script, GDB_SCRIPT).map_err(file_error("written", &script))?;
@@ -90,7 +91,7 @@ impl ActiveTrial<'_> {
 
         context.is_debugging.store(true, Ordering::Relaxed);
         let argv = debugger.argv(line, is_binary, &script);
-        let mut command = self.recorded_program(&argv, Duration::ZERO).command(&argv);
+        let mut command = self.recorded_program(&argv, NO_TIME_LIMIT).command(&argv);
         command.spawn().map_err(file_error("run", argv[0].as_ref()))
     }
 
@@ -116,6 +117,7 @@ impl ActiveTrial<'_> {
         let argv = self.trial.argv;
         let request =
             if failure.load() == Some(Load::Parallel) { concurrent_argv(argv) } else { argv.to_vec() };
+        // Some faults last until they are unloaded. As in a normal run, that happens after a few requests.
         let must_end_fault = failure.outlasts_waiting() && !plan.is_load();
 
         let mut last_sent_at = Instant::now();
@@ -141,7 +143,7 @@ impl ActiveTrial<'_> {
                 self.end_fault()?;
             }
 
-            let program = self.recorded_program(&request, Duration::ZERO);
+            let program = self.recorded_program(&request, NO_TIME_LIMIT);
             self.job.request::<()>(&Request::StartInBackground(program))?;
             last_sent_at = Instant::now();
         }
@@ -150,7 +152,7 @@ impl ActiveTrial<'_> {
     }
 
     /// Looks up a program with the working directory and the `PATH` of the run.
-    fn find_in_job(&self, name: &OsStr) -> Option<PathBuf> {
+    fn find_program_of_run(&self, name: &OsStr) -> Option<PathBuf> {
         find_program(self.job.environment.get("PATH"), self.job.working_directory(self.context), name)
     }
 }

@@ -1,6 +1,6 @@
-//! Performs a single run, called a trial:
+//! Performs a single run, called a *trial*. A trial without a fault is a *baseline*.
 //!
-//! 1. Copy the template, start a daemon, and load the fault plan.
+//! 1. Copy the template (the initial cluster and files), start a daemon, and load the fault plan.
 //! 2. Run the command, or the server and its requests (`server.rs`).
 //! 3. Collect the calls, the token objects and the files.
 //! 4. Run `--check`, and perhaps the command a second time.
@@ -21,7 +21,8 @@ use strongroom_daemon_control::{
     ClusterStatus, ControlRequest, FaultPlanCommand, FaultPlanStatus, NodeState, Status, call,
 };
 use strongroom_explore::{
-    MAX_RECORDING, Observation, Plan, ProgramResult, Recording, SecondRun, ServerRun, State, plan_source,
+    MAIN_CLUSTER, MAX_RECORDING, Observation, Plan, ProgramResult, Recording, SecondRun, ServerRun, State,
+    plan_source,
 };
 
 pub(crate) use self::interactive::debug;
@@ -42,6 +43,9 @@ const CLUSTERS_DIRECTORY: &str = "clusters";
 /// The fault plan of a baseline. Its fault never fires, but makes the daemon count the calls of all
 /// processes, including processes that don't record their calls.
 const COUNTING_PLAN: &str = "[[fault]]\nfunction = \"C_*\"\nnth = 1000000000\ndelay = \"1ms\"\n";
+/// The `time_limit` of a program that the supervisor doesn't wait for, and whose limit is therefore never
+/// checked.
+const NO_TIME_LIMIT: Duration = Duration::ZERO;
 
 /// The command line, the fault plan and the limits of one run.
 #[derive(Clone, Copy)]
@@ -55,10 +59,18 @@ pub(crate) struct Trial<'a> {
     /// The maximum size of the recording, in bytes.
     pub(crate) recording_limit: u64,
     pub(crate) second_run: SecondRunPolicy,
-    /// The seconds that a server needs for its startup and for one request. `None` before the first baseline.
-    pub(crate) server_times: Option<(f64, f64)>,
-    /// Is called with the run so far while a server keeps failing, and returns true to stop waiting for it.
+    /// `None` without a server, and before the first baseline.
+    pub(crate) server_times: Option<ServerTimes>,
+    /// A callback for a server that keeps failing. It receives the run so far, and returns true to stop
+    /// waiting for a recovery.
     pub(crate) can_stop: Option<&'a dyn Fn(&Observation) -> bool>,
+}
+
+/// How long a server takes without a fault.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ServerTimes {
+    pub(crate) startup_seconds: f64,
+    pub(crate) request_seconds: f64,
 }
 
 /// When the command runs a second time, without a fault. There is never a second run if the first run changed
@@ -81,7 +93,7 @@ pub(crate) struct TrialResult {
     /// Whether the command changed the cluster, a SoftHSM token or an AWS resource.
     pub(crate) has_changed_token: bool,
     /// The number of nodes that were running at the end. The command may stop nodes itself.
-    pub(crate) running_nodes: usize,
+    pub(crate) running_node_count: usize,
     /// Whether the command or a request was killed at a limit.
     pub(crate) has_timed_out: bool,
     /// Whether the run was stopped before its full time, because further waiting was known to be futile.
@@ -195,29 +207,29 @@ impl<'a> ActiveTrial<'a> {
         self.job.set_environment(self.context, environment)
     }
 
-    /// Passes the trial's fault to the run's own cluster, or to a cluster that the command will start.
+    /// Passes the trial's fault to the main cluster, or to a cluster that the command will start itself.
     fn distribute_plan(&self) -> Result<(), RunnerError> {
-        let (for_run_cluster, for_other_cluster) = match self.trial.plan {
-            Some(plan) if plan.cluster == 0 => (plan.text.as_str(), None),
+        let (for_main_cluster, for_other_cluster) = match self.trial.plan {
+            Some(plan) if plan.cluster == MAIN_CLUSTER => (plan.text.as_str(), None),
             Some(plan) => ("", Some((plan.cluster, plan.text.as_str()))),
             None => (COUNTING_PLAN, None),
         };
 
         let directory = self.job.directory.join(CLUSTERS_DIRECTORY);
         own_clusters::prepare(&directory, &self.context.options.faults, for_other_cluster)?;
-        self.load_faults(for_run_cluster)
+        self.load_faults(for_main_cluster)
     }
 
-    /// Loads the faults of `--faults`, followed by `trial_faults`, into the run's own cluster.
+    /// Loads the faults of `--faults`, followed by `trial_faults`, into the main cluster.
     fn load_faults(&self, trial_faults: &str) -> Result<(), RunnerError> {
         let text = format!("{}{trial_faults}", self.context.options.faults).into_bytes();
-        self.fault_plan(FaultPlanCommand::Load { source: plan_source(0), text })?;
+        self.fault_plan(FaultPlanCommand::Load { source: plan_source(MAIN_CLUSTER), text })?;
         Ok(())
     }
 
     fn prepare_recording(&mut self) -> Result<(), RunnerError> {
         // The file is writable by all, because a server that root starts may run its workers as another user.
-        // Other users can only reach the file if the job belongs to root.
+        // This is safe because other users can't enter the job's directory unless it belongs to root.
         let path = self.recording_path();
         File::create(&path)
             .and_then(|file| file.set_permissions(Permissions::from_mode(0o622)))
@@ -263,7 +275,7 @@ impl<'a> ActiveTrial<'a> {
             return Ok(result);
         }
 
-        // The check precedes the second run, which may repair the damage.
+        // Run the check before the second run, which could repair the damage that the check should find.
         let is_success = run.ended.is_success();
         let may_have_damaged = self.template.passes_check && (has_changed_token || has_changed_files);
         if is_success || may_have_damaged {
@@ -299,7 +311,7 @@ impl<'a> ActiveTrial<'a> {
             run: Observation { state, ..run },
             raw_recording,
             has_changed_token: false,
-            running_nodes: cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count(),
+            running_node_count: cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count(),
             is_cut_short: false,
         };
         Ok((result, cluster, has_changed_files))
@@ -325,7 +337,8 @@ impl<'a> ActiveTrial<'a> {
         }
         let crashes = stacks::read(self.context, self.job, &mut recording);
 
-        // A server's outage has been unloaded by now, so the daemon no longer knows that it fired.
+        // A server's fault may have been unloaded by now, and the daemon then no longer reports that it
+        // fired. `recovery` is only set after the fault has fired, so it serves as the evidence.
         let has_recovery = server.as_ref().is_some_and(|server| server.recovery.is_some());
         let run = Observation {
             ended,
@@ -346,7 +359,8 @@ impl<'a> ActiveTrial<'a> {
     fn observe_state(&self) -> Result<(State, bool), RunnerError> {
         let objects = list_objects(self.context, self.job)?;
 
-        // With `--in-place`, the files of earlier runs are still there, so files can't be compared.
+        // With `--in-place`, the files of earlier runs are still there, so files can't be compared. Assume
+        // that they have changed.
         let (files, has_changed_workdir) = if self.context.options.in_place {
             (State::default(), true)
         } else {
@@ -363,7 +377,7 @@ impl<'a> ActiveTrial<'a> {
         let run_plan = self.fault_plan(FaultPlanCommand::Status)?;
         let token_plans = softhsm::fault_plans(self.context, self.job).map(|(_, plan)| plan);
 
-        let source = Some(plan_source(self.trial.plan.map_or(0, |plan| plan.cluster)));
+        let source = Some(plan_source(self.trial.plan.map_or(MAIN_CLUSTER, |plan| plan.cluster)));
         let plans = token_plans.chain([run_plan]).filter(|plan| plan.source == source);
         Ok(plans
             .flat_map(|plan| plan.faults)
@@ -374,7 +388,7 @@ impl<'a> ActiveTrial<'a> {
     /// plan.
     fn counted_calls(&self) -> Result<usize, RunnerError> {
         let status = self.fault_plan(FaultPlanCommand::Status)?;
-        if status.source != Some(plan_source(0)) {
+        if status.source != Some(plan_source(MAIN_CLUSTER)) {
             return Ok(0);
         }
 
@@ -395,7 +409,8 @@ impl<'a> ActiveTrial<'a> {
         fs::read(&path).map_err(file_error("read", &path))
     }
 
-    /// Describes a program whose calls are recorded. Any delay that the fault injects extends the time limit.
+    /// Builds a [`Program`] whose calls are recorded. Any delay that the fault injects extends the time
+    /// limit.
     fn recorded_program(&self, argv: &[OsString], time_limit: Duration) -> Program {
         let delay = self.trial.plan.map_or(Duration::ZERO, |plan| plan.failure.spec().delay());
 

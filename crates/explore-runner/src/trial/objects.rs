@@ -7,7 +7,8 @@ use strongroom_model::ObjectClass;
 use crate::job::Job;
 use crate::{Context, RunnerError, softhsm};
 
-/// Returns the objects in a job's cluster and in its SoftHSM tokens, and with `--aws` its AWS resources.
+/// Returns the objects in the cluster and the SoftHSM tokens of a job's current run. With `--aws`, the list
+/// also has the AWS resources.
 pub(crate) fn list_objects(context: &Context, job: &Job) -> Result<Vec<Object>, RunnerError> {
     let request = ControlRequest::Objects { cluster: context.options.cluster.clone() };
     let mut summaries: Vec<ObjectSummary> = call(&job.home, request)?;

@@ -1,5 +1,7 @@
-//! Performs a trial with `--server`. The state machine in `requests/` decides each step, and this file
-//! executes the steps.
+//! Performs a run with `--server`, in which each execution of the user's command is one *request*. The state
+//! machine in `requests/` decides each step, and this file executes the steps.
+//!
+//! A *baseline* is a run without a fault.
 
 use std::ffi::OsString;
 use std::sync::atomic::Ordering;
@@ -9,7 +11,7 @@ use std::{fs, thread};
 use strongroom_explore::{Object, ProgramResult, REQUEST_HEADING, Recording, ServerRun};
 
 use super::requests::{Requests, Response, Step, Times, concurrent_argv};
-use super::{ActiveTrial, TrialResult, list_objects};
+use super::{ActiveTrial, NO_TIME_LIMIT, ServerTimes, TrialResult, list_objects};
 use crate::error::RunnerError;
 use crate::supervisor::{Request, ServerState};
 use crate::{job, softhsm};
@@ -44,7 +46,7 @@ impl RequestLoop {
 impl ActiveTrial<'_> {
     /// Starts the server with the shell command `line`, sends it requests, and stops it.
     pub(super) fn run_server(&mut self, line: &str) -> Result<TrialResult, RunnerError> {
-        let server = self.recorded_program(&job::shell_argv(line), Duration::ZERO);
+        let server = self.recorded_program(&job::shell_argv(line), NO_TIME_LIMIT);
         self.job.request::<()>(&Request::StartServer(server))?;
         let state = self.send_requests()?;
 
@@ -59,7 +61,8 @@ impl ActiveTrial<'_> {
             server.keeps_objects = state.objects_when_ready.as_ref() == Some(&run.state.objects);
         }
 
-        // A failed early check is kept, because later requests may have repaired what it found.
+        // If the early check failed, keep that result, because later requests may have repaired what it
+        // found.
         run.check = state.early_check.filter(|check| !check.is_success());
         if run.check.is_none() && run.ended.is_success() {
             run.check = self.run_check()?;
@@ -132,12 +135,12 @@ impl ActiveTrial<'_> {
     }
 
     fn times(&self) -> Times {
-        let (startup, request) = self.trial.server_times.unwrap_or_default();
+        let ServerTimes { startup_seconds, request_seconds } = self.trial.server_times.unwrap_or_default();
         Times {
             timeout: self.trial.time_limit,
             recovery: self.context.options.recovery,
-            baseline_startup: Duration::from_secs_f64(startup),
-            baseline_request: Duration::from_secs_f64(request),
+            baseline_startup: Duration::from_secs_f64(startup_seconds),
+            baseline_request: Duration::from_secs_f64(request_seconds),
         }
     }
 
@@ -227,6 +230,7 @@ fn is_port_bound(port: u16) -> bool {
     ["tcp", "udp", "tcp6", "udp6"].iter().any(|protocol| {
         let table = fs::read_to_string(format!("/proc/net/{protocol}")).unwrap_or_default();
         table.lines().any(|line| {
+            // The columns are a row number, the local address and the peer's address. Ports are hexadecimal.
             let addresses: Vec<_> = line.split_whitespace().skip(1).take(2).collect();
             matches!(addresses[..], [local, peer] if local.ends_with(&port) && peer.ends_with(":0000"))
         })

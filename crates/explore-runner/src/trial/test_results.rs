@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use strongroom_explore::failed_tests;
+use strongroom_explore::count_failed_test_cases;
 use strongroom_model::wildcard::matches;
 
 use crate::workspace::tree;
@@ -21,8 +21,8 @@ pub(super) fn count_failed_tests(directory: &Path, pattern: &str, started_at: Sy
         .filter(|path| is_new_results_file(path, started_at - TIMESTAMP_TOLERANCE))
         .filter_map(|path| fs::read(path).ok())
         .map(|bytes| match strongroom_text::decode(&bytes) {
-            Ok(xml) => failed_tests(&xml),
-            Err(_) => failed_tests(&String::from_utf8_lossy(&bytes)),
+            Ok(xml) => count_failed_test_cases(&xml),
+            Err(_) => count_failed_test_cases(&String::from_utf8_lossy(&bytes)),
         })
         .sum()
 }

@@ -9,6 +9,7 @@ use std::path::{Component, Path, PathBuf};
 /// `source` is the canonical path of the original directory, `link` is the link's path relative to `source`,
 /// and `target` is the link's original target.
 pub(crate) fn target_in_copy(source: &Path, link: &Path, target: PathBuf) -> PathBuf {
+    // A relative target that stays inside the directory also works in the copy.
     if target.is_relative() && !escapes(&link.with_file_name(&target)) {
         return target;
     }
@@ -19,6 +20,7 @@ pub(crate) fn target_in_copy(source: &Path, link: &Path, target: PathBuf) -> Pat
         return absolute;
     };
 
+    // Build a relative target: up from the link's directory to the root of the copy, and down to the target.
     let to_root = link.components().skip(1).map(|_| Component::ParentDir);
     [Component::CurDir].into_iter().chain(to_root).chain(inside.components()).collect()
 }
@@ -35,8 +37,8 @@ pub(crate) fn escapes(path: &Path) -> bool {
 
 /// Returns the location of `target` relative to `source`, or `None` if it lies outside of `source`.
 fn path_inside(source: &Path, target: &Path) -> Option<PathBuf> {
-    // The last component is left unresolved if possible. If it's another link inside `source`, a run may
-    // replace that link, and the first link must then follow the replacement.
+    // Leave the last component unresolved if possible. It may be a second link inside `source`. If a run
+    // replaces that second link, the first link must follow the replacement.
     if let Some(parent) = target.parent()
         && let Some(name) = target.file_name()
         && let Ok(inside) = resolve(parent).join(name).strip_prefix(source)

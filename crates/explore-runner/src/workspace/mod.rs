@@ -1,4 +1,5 @@
-//! The files that a run starts with: private copies of the home directory and of the working directory.
+//! The files that a run starts with: private copies of the daemon's home directory and of the user's working
+//! directory. Each *job*, a worker that performs one run at a time, keeps its copies in its own directory.
 //!
 //! `template.rs` prepares both directories once for all runs. `workdir.rs` restores a job's working directory
 //! between runs, and reports what a run changed. `tree.rs` and `links.rs` have the file operations.

@@ -1,5 +1,5 @@
-//! The cluster and the files that every run starts from. Because each run gets a copy, handles, keys and PINs
-//! are the same in all runs.
+//! The *template*: the cluster and the files that every run starts from. Each run gets a copy, so handles,
+//! keys and PINs are the same in all runs.
 
 use std::fs;
 use std::path::PathBuf;
@@ -55,7 +55,8 @@ impl Template {
         if let Some(line) = &options.setup {
             job.set_environment(context, environment)?;
             let size = tree::size(&job.workdir.path);
-            let setup = job.program(context, &job::shell_argv(line), context.time_left() / 2, size);
+            let time_limit = context.time_left() / 2;
+            let setup = job.program(context, &job::shell_argv(line), time_limit, size);
             diagnosis::check_setup(context, &job.run(setup)?)?;
         }
 
@@ -69,7 +70,8 @@ impl Template {
         } else {
             Some(job.workdir.snapshot(job.directory.join("template-work"))?)
         };
-        // Listing the objects fails if `--setup` has stopped all nodes.
+        // Listing the objects fails if `--setup` has stopped all nodes. That is allowed, so use an empty
+        // list.
         let objects = trial::list_objects(context, job).unwrap_or_default();
 
         context.host.stop_daemon(&job.home)?;

@@ -100,11 +100,12 @@ pub(crate) fn create_as_private_as(original: &Path, copy: &Path) -> io::Result<(
     DirBuilder::new().mode(OWNER_RWX).create(copy)?;
     let copy_group = fs::metadata(copy)?.gid();
 
-    // Users who can't traverse one of the original's ancestors have no access to it, whatever its own mode
-    // is.
+    // Users who can't traverse all of the original's ancestors have no access to it, whatever its own mode
+    // is. So they get no access to the copy either.
     let mut mode = fs::metadata(original)?.mode() & (GROUP_RWX | OTHERS_RWX);
     for ancestor in original.ancestors() {
         let metadata = fs::metadata(ancestor)?;
+        // The copy's group is assumed to count as "others" for a directory that belongs to a different group.
         let group_search_bit = if metadata.gid() == copy_group { GROUP_SEARCH } else { OTHERS_SEARCH };
         if metadata.mode() & group_search_bit == 0 {
             mode &= !GROUP_RWX;
@@ -126,7 +127,7 @@ pub(crate) fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Copies one entry with its mode. A directory is copied without its content.
+/// Copies one entry with its mode. A directory is copied without its content, and its owner gets full access.
 pub(crate) fn copy(from: &Path, to: &Path, stamp: Stamp) -> io::Result<()> {
     match stamp.kind {
         Kind::Directory => {
@@ -143,7 +144,8 @@ fn copy_file(from: &Path, to: &Path, mode: u32) -> io::Result<()> {
     if mode & SET_ID == 0 {
         fs::copy(from, to)?;
     } else {
-        // The copy belongs to the current user, so a setuid or setgid bit would lend out that user's rights.
+        // Drop the setuid and setgid bits. The copy belongs to the current user, so they would give that
+        // user's privileges to whoever runs it.
         let mut copy = File::options().write(true).create_new(true).mode(mode & 0o777).open(to)?;
         io::copy(&mut File::open(from)?, &mut copy)?;
     }
@@ -158,7 +160,7 @@ pub(crate) fn recreate_directory(path: &Path) -> io::Result<()> {
     fs::create_dir(path)
 }
 
-/// Deletes a file, a link or a whole tree. A path that doesn't exist is no error.
+/// Deletes a file, a link or a whole tree. Succeeds if the path doesn't exist.
 pub(crate) fn remove(path: &Path) -> io::Result<()> {
     let result = match fs::symlink_metadata(path) {
         Ok(metadata) if metadata.is_dir() => remove_directory(path),
@@ -177,8 +179,8 @@ fn remove_directory(path: &Path) -> io::Result<()> {
         return Ok(());
     }
 
-    // Some tools create directories that even their owner can't modify. Each directory is made accessible
-    // before the listing descends into it.
+    // Some tools create directories that even their owner can't modify, so make all directories accessible
+    // and try again. `list` is only used to walk the tree: it calls the closure before it enters a directory.
     make_accessible(path);
     list(path, |relative, stamp| {
         let is_directory = stamp.kind == Kind::Directory;

@@ -1,5 +1,6 @@
-//! A job's copy of the user's working directory. The job copies the directory once, and before each run
-//! restores only the entries that the previous run changed.
+//! The private copy of the user's working directory that each *job* (a worker that performs one run at a
+//! time) has. The job copies the directory once. Before each run, it restores only the entries that have
+//! changed.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -32,8 +33,8 @@ pub(crate) struct Snapshot {
     listing: Listing,
     /// The directory of the job that ran `--setup`.
     setup_job_directory: PathBuf,
-    /// The files and links into which `--setup` wrote `setup_job_directory`. When a job restores one of them,
-    /// it substitutes its own directory.
+    /// The files and links that contain the path `setup_job_directory`, because `--setup` wrote it there.
+    /// When a job restores one of them, it substitutes its own directory.
     with_job_path: BTreeSet<PathBuf>,
 }
 
@@ -66,18 +67,18 @@ impl Workdir {
         output_paths: &[PathBuf],
         cancellation: &Cancellation,
     ) -> Result<(), RunnerError> {
-        let mut entries = 0;
-        let mut bytes = 0;
+        let mut entry_count = 0;
+        let mut total_size = 0;
         let listing = tree::list(source, |path, stamp| {
             if is_from_exploration(&source.join(path), stamp, output_paths) {
                 return false;
             }
-            entries += 1;
-            bytes += stamp.size;
-            entries <= MAX_ENTRIES && bytes <= MAX_WRITTEN_BYTES
+            entry_count += 1;
+            total_size += stamp.size;
+            entry_count <= MAX_ENTRIES && total_size <= MAX_WRITTEN_BYTES
         });
 
-        if entries > MAX_ENTRIES || bytes > MAX_WRITTEN_BYTES {
+        if entry_count > MAX_ENTRIES || total_size > MAX_WRITTEN_BYTES {
             return Err(RunnerError::rejected(format!(
                 "each job needs a copy of {}, but it has more than 1 GiB or 100,000 files: start in a directory with only what \
                  the command needs, or add --in-place",
@@ -107,7 +108,8 @@ impl Workdir {
                 Err(_) => tree::copy(&from, &to, stamp),
             };
 
-            // Editors and daemons can delete their temporary files between the listing and the copy.
+            // Ignore the error if the file no longer exists. Editors and daemons can delete their temporary
+            // files between the listing and the copy.
             if let Err(error) = result
                 && !is_deleted(&from)
             {
@@ -146,6 +148,7 @@ impl Workdir {
         snapshot: &Snapshot,
         cancellation: &Cancellation,
     ) -> Result<(), RunnerError> {
+        // The directory is missing before a job's first run, or if the previous run deleted it.
         if !self.path.is_dir() {
             fs::metadata(&snapshot.path)
                 .and_then(|metadata| tree::copy(&snapshot.path, &self.path, Stamp::new(&metadata)))
@@ -174,7 +177,7 @@ impl Workdir {
         let mut last_removed: Option<PathBuf> = None;
 
         for (path, stamp) in tree::list_all(&self.path) {
-            // The content of a directory follows it in the listing, and was deleted together with it.
+            // Skip the content of a deleted directory, which directly follows that directory in the listing.
             if last_removed.as_ref().is_some_and(|removed| path.starts_with(removed)) {
                 continue;
             }
@@ -225,7 +228,8 @@ impl Workdir {
         (present, deleted)
     }
 
-    /// Returns the files that were written or lost since the last restore, and whether anything has changed.
+    /// Returns the files that were written, emptied or deleted since the last restore, and whether anything
+    /// has changed.
     pub(crate) fn written_files(&self) -> (State, bool) {
         let (mut changed, mut deleted) = self.changes();
 
@@ -297,6 +301,7 @@ fn read_content(path: &Path) -> Option<Vec<u8>> {
 fn replace_job_path(content: &mut [u8], old: &Path, new: &Path) {
     let old = old.as_os_str().as_bytes();
     let new = new.as_os_str().as_bytes();
+    // With equal paths, the loop below would never end.
     if old == new {
         return;
     }

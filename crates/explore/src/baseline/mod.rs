@@ -1,7 +1,7 @@
-//! The behavior of the command without faults.
+//! The behavior of the explored command without faults.
 //!
-//! The command runs several times without a fault. A run with a fault is only expected to repeat what all of
-//! those runs have in common.
+//! A *baseline* is a run without a fault. The command gets several of them, and [`Baseline`] keeps what they
+//! have in common. A run with a fault is only expected to repeat that common behavior.
 
 mod output;
 mod requests;
@@ -26,47 +26,49 @@ pub struct Baseline {
     /// The duration of the slowest run, in seconds.
     pub seconds: f64,
     /// The highest number of calls in any run.
-    pub calls: usize,
+    pub(crate) call_count: usize,
     /// The output of the first run, shortened for reports.
     pub printed: CapturedOutput,
     /// A hash of the sequence of calls. `None` if the sequence differs between runs.
-    pub outline: Option<String>,
+    pub outline_digest: Option<String>,
     pub(crate) output: ExpectedOutput,
     pub(crate) state: ExpectedState,
     pub(crate) sites: Sites,
-    /// The state after running the command twice in a row, if the second run succeeds.
+    /// The state after running the command twice in a row. `None` if there was no successful second run.
     pub(crate) state_after_two_runs: Option<ExpectedState>,
     /// Whether the command fails when it runs a second time, for example because its key already exists.
     pub fails_second_run: bool,
     /// For each function, the lowest number of successful calls in any run.
-    pub(crate) successes: BTreeMap<String, usize>,
-    /// The results, such as `C_Sign`, whose number differs between runs.
-    pub(crate) varying_results: BTreeSet<&'static str>,
+    pub(crate) success_counts: BTreeMap<String, usize>,
+    /// The products, such as signatures, whose number differs between runs. See [`functions::product_of`].
+    pub(crate) varying_products: BTreeSet<&'static str>,
     /// The tests that have a failed call in the first run.
     pub(crate) tests_with_errors: BTreeSet<String>,
-    /// Whether the command is a test runner, whose output isn't the application's result.
+    /// Whether the command is a test runner. Its output describes tests, so it isn't compared.
     pub(crate) is_suite: bool,
     /// For each function, the highest number of failed calls in any run.
-    pub(crate) failures: BTreeMap<String, usize>,
+    pub(crate) failure_counts: BTreeMap<String, usize>,
     /// The function and the return code of each unsuccessful call in the first run.
     expected_errors: BTreeSet<(String, String)>,
     /// The call sites of the searches that find nothing in the first run.
     pub(crate) empty_searches: BTreeSet<String>,
-    /// PKCS#11's rules for callers that any run breaks.
+    /// The violations of PKCS#11's rules for callers in all runs.
     pub broken_rules: Vec<BrokenRule>,
     pub(crate) requests: ExpectedRequests,
     /// The calls that only cancel an operation, by function and `nth`.
     pub(crate) cancellations: BTreeSet<(String, Option<u64>)>,
-    /// For each result that the command produces in a loop, the functions that every iteration calls.
+    /// For each product that the command obtains in a loop, the functions that every iteration calls.
     pub(crate) loops: BTreeMap<&'static str, BTreeSet<String>>,
     /// The highest number of crashed processes in any run. Some tests crash a process on purpose.
-    pub(crate) crashes: usize,
+    pub(crate) crash_count: usize,
     /// The server's behavior in the first run, with the slowest times of all runs.
     pub server: Option<ServerRun>,
     /// Notes for the user about the calls of the first run.
     call_notes: Vec<String>,
-    pub(crate) open_sessions: usize,
-    pub(crate) failed_tests: usize,
+    /// The highest number of sessions that any run left open.
+    pub(crate) open_session_count: usize,
+    /// The highest number of failed tests in any run.
+    pub(crate) failed_test_count: usize,
     /// The whole output of the first run. A crash message that also appears here isn't caused by a fault.
     pub(crate) full_output: String,
 }
@@ -76,8 +78,8 @@ pub struct Baseline {
 pub(crate) struct Difference {
     /// A lowercase clause for the report, such as `out.sig is empty`.
     pub(crate) text: String,
-    /// The name of the rule that found the difference, such as `a file is short`. Legacy finding IDs are
-    /// built from these names, so they must not change.
+    /// The name of the rule that found the difference, such as `a file is short`. Finding IDs up to version
+    /// 0.4 are built from these names, and must stay valid, so the names must not change.
     pub(crate) rule: String,
     /// Whether the difference could be random variation that the baselines happened not to show.
     pub(crate) is_uncertain: bool,
@@ -86,6 +88,10 @@ pub(crate) struct Difference {
 impl Difference {
     pub(crate) fn new(text: String, rule: impl Into<String>) -> Self {
         Self { text, rule: rule.into(), is_uncertain: false }
+    }
+
+    pub(crate) fn uncertain(self) -> Self {
+        Self { is_uncertain: true, ..self }
     }
 
     pub(crate) fn uncertain_if(self, is_uncertain: bool) -> Self {
@@ -107,9 +113,9 @@ impl Baseline {
 
         Self {
             seconds: run.ended.seconds,
-            calls: recording.len(),
+            call_count: recording.len(),
             printed: CapturedOutput::new(&run.ended),
-            outline: Some(outline_digest(recording)),
+            outline_digest: Some(outline_digest(recording)),
             output: ExpectedOutput::new(&run.ended),
             state: ExpectedState::new(&run.state),
             sites: Sites::new(recording),
@@ -117,24 +123,24 @@ impl Baseline {
                 .filter(|second| second.ended.is_success())
                 .map(|second| ExpectedState::new(&second.state)),
             fails_second_run: second.is_some_and(|second| !second.ended.is_success()),
-            successes: recording.count_by_function(RecordedCall::is_ok),
-            varying_results: BTreeSet::new(),
+            success_counts: recording.count_by_function(RecordedCall::is_ok),
+            varying_products: BTreeSet::new(),
             tests_with_errors: tests_with_errors(recording),
             is_suite: !recording.tests.is_empty()
                 || run.failed_tests.is_some()
                 || output::has_test_summary(&run.ended),
-            failures: recording.count_by_function(RecordedCall::has_failed),
+            failure_counts: recording.count_by_function(RecordedCall::has_failed),
             expected_errors: errors.map(|call| (call.function.clone(), call.result.clone())).collect(),
             empty_searches: recording.empty_searches().map(RecordedCall::site).collect(),
-            broken_rules: RuleChecker::check(recording, None),
+            broken_rules: RuleChecker::check(recording),
             requests,
             cancellations: recording.cancellations(),
             loops: find_loops(recording),
-            crashes: run.crashes.len(),
+            crash_count: run.crashes.len(),
             server: run.server.clone(),
             call_notes: call_notes(recording),
-            open_sessions: recording.open_sessions(),
-            failed_tests: run.failed_tests.unwrap_or_default(),
+            open_session_count: recording.open_session_count(),
+            failed_test_count: run.failed_tests.unwrap_or_default(),
             full_output: format!("{}\n{}", run.ended.stdout, run.ended.stderr),
         }
     }
@@ -142,8 +148,8 @@ impl Baseline {
     /// Adds another successful run without a fault, and drops the expectations that it contradicts.
     pub fn add(&mut self, run: &Observation) {
         self.seconds = self.seconds.max(run.ended.seconds);
-        self.crashes = self.crashes.max(run.crashes.len());
-        self.failed_tests = self.failed_tests.max(run.failed_tests.unwrap_or_default());
+        self.crash_count = self.crash_count.max(run.crashes.len());
+        self.failed_test_count = self.failed_test_count.max(run.failed_tests.unwrap_or_default());
 
         self.output.add(&run.ended);
         self.state.add(&run.state);
@@ -158,25 +164,25 @@ impl Baseline {
     }
 
     fn add_calls(&mut self, recording: &Recording) {
-        self.calls = self.calls.max(recording.len());
-        self.open_sessions = self.open_sessions.max(recording.open_sessions());
-        self.outline.take_if(|outline| *outline != outline_digest(recording));
-        add_broken_rules(&mut self.broken_rules, RuleChecker::check(recording, None));
+        self.call_count = self.call_count.max(recording.len());
+        self.open_session_count = self.open_session_count.max(recording.open_session_count());
+        self.outline_digest.take_if(|digest| *digest != outline_digest(recording));
+        add_broken_rules(&mut self.broken_rules, RuleChecker::check(recording));
 
-        let successes = recording.count_by_function(RecordedCall::is_ok);
-        // A server's totals depend on the number of requests, so its requests are compared one by one
-        // instead.
+        let success_counts = recording.count_by_function(RecordedCall::is_ok);
+        // A server's totals vary with the number of requests, which says nothing about a single request. So
+        // its products aren't marked as varying, and `self.requests` counts them for each request instead.
         if self.server.is_none() {
-            for function in successes.keys().chain(self.successes.keys()) {
-                if successes.get(function) != self.successes.get(function) {
-                    self.varying_results.extend(functions::result_of(function));
+            for function in success_counts.keys().chain(self.success_counts.keys()) {
+                if success_counts.get(function) != self.success_counts.get(function) {
+                    self.varying_products.extend(functions::product_of(function));
                 }
             }
         }
-        keep_min_counts(&mut self.successes, &successes);
+        keep_min_counts(&mut self.success_counts, &success_counts);
 
         for (function, count) in recording.count_by_function(RecordedCall::has_failed) {
-            let max = self.failures.entry(function).or_default();
+            let max = self.failure_counts.entry(function).or_default();
             *max = count.max(*max);
         }
     }
@@ -188,7 +194,7 @@ impl Baseline {
 
     /// Reports whether the command's sequence of calls differs between runs without a fault.
     pub(crate) const fn calls_vary(&self) -> bool {
-        self.outline.is_none()
+        self.outline_digest.is_none()
     }
 
     /// Returns notes for the user about what the exploration can't compare or locate.
@@ -226,8 +232,8 @@ fn tests_with_errors(recording: &Recording) -> BTreeSet<String> {
     failed.filter_map(|(index, _)| recording.test_of(index)).map(str::to_owned).collect()
 }
 
-/// Computes [`Baseline::loops`]. A function belongs to a result's loop if the command calls it between every
-/// two consecutive successes of that result.
+/// Computes [`Baseline::loops`]. A function belongs to a product's loop if the command calls that function
+/// between every two consecutive calls that obtain the product.
 fn find_loops(recording: &Recording) -> BTreeMap<&'static str, BTreeSet<String>> {
     let mut last_call = BTreeMap::<&str, usize>::new();
     let mut last_success = BTreeMap::new();
@@ -237,11 +243,12 @@ fn find_loops(recording: &Recording) -> BTreeMap<&'static str, BTreeSet<String>>
         last_call.insert(&call.function, index);
 
         if call.is_ok()
-            && let Some(result) = call.produces()
-            && let Some(previous_success) = last_success.insert(result, index)
+            && let Some(product) = call.product()
+            && let Some(previous_success) = last_success.insert(product, index)
         {
+            // Start with all functions called so far, and drop those that this iteration didn't call.
             let functions = loops
-                .entry(result)
+                .entry(product)
                 .or_insert_with(|| last_call.keys().map(|name| (*name).to_owned()).collect());
             functions.retain(|function| last_call[function.as_str()] > previous_success);
         }

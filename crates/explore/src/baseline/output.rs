@@ -1,4 +1,4 @@
-//! Compares a run's standard output with the output of the baselines.
+//! Compares a run's standard output with the output of the *baselines*, the runs without a fault.
 //!
 //! Only missing or changed lines count as differences. Extra lines and the order of lines are ignored,
 //! because a correct program prints more when it retries, and threads print in any order.
@@ -19,15 +19,16 @@ const MAX_QUOTE_LEN: usize = 60;
 /// The [`Difference::rule`] for lines that a run didn't print.
 const LINES_MISSING: &str = "lines are missing";
 
-/// Matches durations and times of day. They can be equal in two baselines by chance, and a fault changes
-/// them.
+/// Matches durations and times of day, which are never compared. They can be equal in two baselines by
+/// chance, and would then look like a difference when a fault changes them.
 static TIMES: LazyLock<Regex> = LazyLock::new(|| {
     regex(r"\d+([.,:]\d+)+\s*(ns|us|µs|ms|s)?\b|\d+\s*(ns|us|µs|ms|s|sec|secs|seconds?|min)\b")
 });
 /// Matches words that may be random: words with a digit, hexadecimal, and Base64.
 static RANDOM_WORDS: LazyLock<Regex> =
     LazyLock::new(|| regex(r"[\w+/=-]*\d[\w+/=-]*|[\w+/=-]{20,}|\b[a-fA-F]{2,}\b"));
-/// Matches a sequence of the `#` placeholders that replace random words. Its length can vary between runs.
+/// Matches several `#` placeholders in a row. They are merged into one, because the number of random words
+/// can vary between runs.
 static PLACEHOLDERS: LazyLock<Regex> = LazyLock::new(|| regex(r"#([\s:,.]*#)+"));
 
 /// Matches the summary lines of pytest, unittest, Go, Cargo, Maven, JUnit and RSpec.
@@ -53,14 +54,16 @@ pub(crate) enum Strictness {
 pub(crate) struct ExpectedOutput {
     /// The lines of the first baseline.
     lines: Vec<Line>,
-    /// The counts of the [`Line::exact`] forms that all baselines print equally often. Empty if the total
-    /// number of lines varies.
+    /// For each [`Line::exact`] form that all baselines print equally often, how many times they print it.
+    /// Empty if the total number of lines varies.
     exact_counts: BTreeMap<String, usize>,
     /// Like `exact_counts`, but for the [`Line::fuzzy`] forms.
     fuzzy_counts: BTreeMap<String, usize>,
-    /// Whether the baselines' outputs differ in more than times.
+    /// Whether the baselines' outputs differ in anything but durations and times of day.
     varies: bool,
+    /// Whether any baseline's output was too long to be kept whole. If so, no lines are compared.
     is_truncated: bool,
+    /// Whether any baseline printed nothing.
     can_be_empty: bool,
 }
 
@@ -81,8 +84,8 @@ impl Line {
         Self { text: text.to_owned(), fuzzy: mask_random_words(&exact), exact }
     }
 
-    fn not_printed(&self) -> Difference {
-        Difference::new(format!("it didn't print {}", quote(&self.text, 0)), LINES_MISSING)
+    fn not_printed_difference(&self) -> Difference {
+        Difference::new(format!("it didn't print {}", quote(&self.text)), LINES_MISSING)
     }
 }
 
@@ -108,13 +111,13 @@ impl ExpectedOutput {
         self.is_truncated |= other.is_truncated;
         self.can_be_empty |= other.can_be_empty;
 
-        // A count that varies is dropped, not lowered, because a later run can fall below all baselines so
-        // far.
-        let has_same_length = other.lines.len() == self.lines.len();
+        // Stop comparing a line whose count varies. Its lowest count so far is no safe minimum, because a
+        // later run can print the line even fewer times.
+        let has_same_line_count = other.lines.len() == self.lines.len();
         self.exact_counts
-            .retain(|line, count| has_same_length && other.exact_counts.get(line) == Some(count));
+            .retain(|line, count| has_same_line_count && other.exact_counts.get(line) == Some(count));
         self.fuzzy_counts
-            .retain(|line, count| has_same_length && other.fuzzy_counts.get(line) == Some(count));
+            .retain(|line, count| has_same_line_count && other.fuzzy_counts.get(line) == Some(count));
     }
 
     /// Returns a note for the user if some or all of the output can't be compared.
@@ -145,7 +148,7 @@ impl ExpectedOutput {
         let printed: Vec<&str> = stdout_lines(program).collect();
         if printed.is_empty() && !self.can_be_empty {
             let mut differences = vec![Difference::new("it printed nothing".to_owned(), LINES_MISSING)];
-            differences.extend(self.lines.iter().map(Line::not_printed));
+            differences.extend(self.lines.iter().map(Line::not_printed_difference));
             return differences;
         }
 
@@ -154,18 +157,21 @@ impl ExpectedOutput {
             return Vec::new();
         }
 
-        let exact: Vec<String> = printed.iter().map(|line| mask_times(line)).collect();
+        let printed_exact: Vec<String> = printed.iter().map(|line| mask_times(line)).collect();
+        // Mentioning a retry can change or add lines, but doesn't remove any. So shorter output is compared
+        // strictly.
         let is_tolerant = strictness == Strictness::Tolerant && printed.len() >= self.lines.len();
         let missing = if is_tolerant {
             self.lines_with_missing_data(&program.stdout)
         } else {
-            self.missing_lines(&exact)
+            self.missing_lines(&printed_exact)
         };
         let Some((first, others)) = missing.split_first() else { return Vec::new() };
 
-        let first = self.describe(&first.text, &printed, &exact).uncertain_if(is_tolerant || self.varies);
+        let first =
+            self.describe(&first.text, &printed, &printed_exact).uncertain_if(is_tolerant || self.varies);
         let mut differences = vec![first];
-        differences.extend(others.iter().map(|line| line.not_printed()));
+        differences.extend(others.iter().map(|line| line.not_printed_difference()));
         differences
     }
 
@@ -178,9 +184,10 @@ impl ExpectedOutput {
         missing
     }
 
-    /// Returns the expected lines that are missing from `exact`, which has a run's lines with masked times.
-    fn missing_lines(&self, exact: &[String]) -> Vec<&Line> {
-        let mut unmatched = tally(exact.iter().cloned());
+    /// Returns the expected lines that a run didn't print. `printed_exact` has the [`Line::exact`] forms of
+    /// the run's lines.
+    fn missing_lines(&self, printed_exact: &[String]) -> Vec<&Line> {
+        let mut unmatched = tally(printed_exact.iter().cloned());
         let mut missing = self.stable_lines(&self.exact_counts, |line| &line.exact);
         missing.retain(|line| !take_line(&mut unmatched, &line.exact));
         if !missing.is_empty() || !self.varies {
@@ -189,7 +196,7 @@ impl ExpectedOutput {
 
         // Lines with random words can only be compared in their fuzzy form. Lines that consist of nothing but
         // random words are skipped, because their number can vary.
-        let mut unmatched = tally(exact.iter().map(|line| mask_random_words(line)));
+        let mut unmatched = tally(printed_exact.iter().map(|line| mask_random_words(line)));
         let mut missing = self.stable_lines(&self.fuzzy_counts, |line| &line.fuzzy);
         missing.retain(|line| {
             line.fuzzy.contains(char::is_alphabetic) && !take_line(&mut unmatched, &line.fuzzy)
@@ -197,40 +204,47 @@ impl ExpectedOutput {
         missing
     }
 
-    /// Returns the lines of the first baseline whose normalized `form` is in `counts`.
+    /// Returns the lines that all baselines print: those of the first baseline whose `form` is in `counts`.
     fn stable_lines(&self, counts: &BTreeMap<String, usize>, form: impl Fn(&Line) -> &String) -> Vec<&Line> {
         let mut remaining = counts.clone();
         self.lines
             .iter()
-            // Random binary output contains short lines that can be equal in all baselines by chance.
+            // Skip the lines of random binary output, because short ones can be equal in all baselines by
+            // chance.
             .filter(|line| !(self.varies && line.text.contains(char::REPLACEMENT_CHARACTER)))
             .filter(|line| take_line(&mut remaining, form(line)))
             .collect()
     }
 
-    /// Describes what a run printed instead of the `missing` line. `exact` has the lines of `printed` with
-    /// masked times.
-    fn describe(&self, missing: &str, printed: &[&str], exact: &[String]) -> Difference {
+    /// Describes what a run printed instead of the `missing` line. `printed_exact` has the [`Line::exact`]
+    /// forms of `printed`.
+    fn describe(&self, missing: &str, printed: &[&str], printed_exact: &[String]) -> Difference {
         if printed.len() < self.lines.len() {
             let lines = pluralize(printed.len(), "line");
             return Difference::new(
-                format!("it printed {lines} instead of {}, without {}", self.lines.len(), quote(missing, 0)),
+                format!("it printed {lines} instead of {}, without {}", self.lines.len(), quote(missing)),
                 LINES_MISSING,
             );
         }
 
         // The likely replacement is the new line that shares the longest prefix with the missing line.
         let mut expected = tally(self.lines.iter().map(|line| line.exact.clone()));
-        let new_lines = printed.iter().zip(exact).filter(|(_, exact)| !take_line(&mut expected, exact));
+        let new_lines =
+            printed.iter().zip(printed_exact).filter(|(_, exact)| !take_line(&mut expected, exact));
         let closest = new_lines.map(|(line, _)| (common_prefix_len(line, missing), line)).max();
 
         let text = match closest {
-            Some((common @ 1.., replacement)) => {
-                // After a long common prefix, the quotes start later, so that they include the difference.
-                let skip = if common > MAX_QUOTE_LEN * 2 / 3 { common - MAX_QUOTE_LEN / 3 } else { 0 };
-                format!("it printed {} instead of {}", quote(replacement, skip), quote(missing, skip))
+            Some((common_len @ 1.., replacement)) => {
+                // Skip most of a long common prefix, so that the shortened quotes still show the difference.
+                let skip =
+                    if common_len > MAX_QUOTE_LEN * 2 / 3 { common_len - MAX_QUOTE_LEN / 3 } else { 0 };
+                format!(
+                    "it printed {} instead of {}",
+                    quote_from(replacement, skip),
+                    quote_from(missing, skip)
+                )
             }
-            _ => format!("it didn't print {}", quote(missing, 0)),
+            _ => format!("it didn't print {}", quote(missing)),
         };
         Difference::new(text, "lines differ")
     }
@@ -241,8 +255,12 @@ pub(super) fn has_test_summary(program: &ProgramResult) -> bool {
     TEST_SUMMARY.is_match(&program.stdout) || TEST_SUMMARY.is_match(&program.stderr)
 }
 
+fn quote(line: &str) -> String {
+    quote_from(line, 0)
+}
+
 /// Quotes a line without its first `skip` characters. Omitted text on either side is shown as `...`.
-fn quote(line: &str, skip: usize) -> String {
+fn quote_from(line: &str, skip: usize) -> String {
     let mut characters = line.trim().chars().skip(skip);
     let quoted: String = characters.by_ref().take(MAX_QUOTE_LEN).collect();
 
@@ -261,7 +279,7 @@ fn stdout_lines(program: &ProgramResult) -> impl Iterator<Item = &str> {
 }
 
 fn mask_times(line: &str) -> String {
-    // Test runners pad their summary to a fixed width, so the padding depends on the printed duration.
+    // Trim the padding around a test runner's summary, because its width depends on the printed duration.
     TIMES.replace_all(line.trim_matches(['=', '-', ' ']), "#").into_owned()
 }
 

@@ -1,4 +1,8 @@
-//! The call sites of a baseline. They don't depend on which plans run, so finding IDs can be built from them.
+//! The call sites of a program, as seen in a run without a fault. They don't depend on which plans run, so
+//! finding IDs can be built from them.
+//!
+//! A *call site* is a function together with the stack that calls it. An operation can take several calls,
+//! and its *completion* is the last of them: for a `C_SignInit`, that is the following `C_Sign`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,15 +12,15 @@ use crate::recording::RecordedCall;
 use crate::stack::Depth;
 use crate::{Frame, Recording, functions};
 
-/// The places in a program that make calls.
+/// The call sites of a program, and the work that each of its processes does.
 #[derive(Clone, Debug)]
 pub(crate) struct Sites {
-    /// For each call site, the call that completes its operation: for the site of a `C_SignInit`, the
-    /// `C_Sign`.
+    /// For each call site, the call that completes its operation.
     completions: BTreeMap<String, RecordedCall>,
     /// Like `completions`, but for the sites at [`Depth::Inner`].
     inner_completions: BTreeMap<String, RecordedCall>,
-    /// For each process, in the order of first calls, the operations that produce a result or change state.
+    /// For each process, the operations that yield a product (such as a signature) or change state. Processes
+    /// are in the order of their first calls.
     work: Vec<BTreeSet<String>>,
 }
 
@@ -38,8 +42,10 @@ impl Sites {
         Self { completions, inner_completions, work: work_by_process(recording) }
     }
 
-    /// Returns the call that completes a call's operation. An error in any step ends the operation, so a
-    /// single check at the last step is enough, and all steps count as one place in the program.
+    /// Returns the call that completes a call's operation, or the call itself if its site is unknown.
+    ///
+    /// An error in any step ends the operation, so one check at the last step would catch all of them. The
+    /// steps therefore count as one place in the program.
     pub(crate) fn completion<'a>(&'a self, call: &'a RecordedCall, depth: Depth) -> &'a RecordedCall {
         self.at_depth(depth).get(&call.site_at(depth)).unwrap_or(call)
     }
@@ -49,7 +55,8 @@ impl Sites {
         self.at_depth(depth).values()
     }
 
-    /// Reports whether a frame's function is on the stack of any completing call.
+    /// Reports whether a frame's function, directly or indirectly, makes any call that completes an
+    /// operation.
     pub(crate) fn makes_calls(&self, frame: &Frame) -> bool {
         let name = frame.stable_name();
         self.completions.values().any(|call| call.stack().find_function(&name).is_some())
@@ -71,23 +78,30 @@ impl Sites {
 /// Returns, for each call of a recording, the call that completes its operation. That can be the call itself.
 fn find_completions(recording: &Recording) -> Vec<&RecordedCall> {
     let mut completions: Vec<_> = recording.calls.iter().collect();
-    // Walking backward, this holds the last step of each operation whose `Init` hasn't been reached yet.
+    // The calls are visited from last to first. This map has the last step of each operation whose `Init`
+    // hasn't been visited yet.
     let mut last_steps = HashMap::new();
 
     for (index, call) in recording.calls.iter().enumerate().rev() {
         let operation = functions::operation(&call.function);
-        // `C_FindObjectsFinal` is skipped as a cleanup step, because a search has its result before that
-        // call.
+        // A call that isn't part of a multi-step operation completes itself. So does `C_FindObjectsFinal`,
+        // which is only a cleanup step: the search has its result before that call.
         if !functions::has_init_function(operation) || call.is_cleanup() {
             continue;
         }
 
         // Only steps in the same session belong together.
         let key = (call.session_id(), operation);
-        if call.is_counted() && call.is_ok() && call.produces().is_some() {
+        // A call that obtains the product is a last step itself, so any later step belongs to another
+        // operation.
+        if call.is_counted() && call.is_ok() && call.product().is_some() {
             last_steps.remove(&key);
         }
+
         completions[index] = *last_steps.entry(key).or_insert(call);
+
+        // Earlier calls belong to another operation if this call starts one, or has no session to continue
+        // in.
         if functions::stage(&call.function) == Stage::Init || call.arguments.session.is_none() {
             last_steps.remove(&key);
         }
@@ -99,7 +113,7 @@ fn work_by_process(recording: &Recording) -> Vec<BTreeSet<String>> {
     let mut work = HashMap::<_, BTreeSet<_>>::new();
     for call in &recording.calls {
         let operation = functions::operation(&call.function);
-        if functions::result_of(operation).is_some() || functions::changes(operation) {
+        if functions::product_of(operation).is_some() || functions::changes_state(operation) {
             work.entry(call.process).or_default().insert(operation.to_owned());
         }
     }

@@ -1,4 +1,5 @@
-//! Compares the token objects and files after a run with those after the baselines.
+//! Compares the token objects and files after a run with those after the *baselines*, the runs without a
+//! fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,7 @@ use super::{Difference, Strictness};
 use crate::collections::tally;
 use crate::{FileState, Object, State};
 
-/// A file that is at least this many bytes shorter than expected may have lost a whole cipher block.
+/// The block length of AES. A file that is this many bytes shorter than expected may have lost a whole block.
 const CIPHER_BLOCK_LEN: u64 = 16;
 /// The [`Difference::rule`] for objects that the baselines don't have.
 pub(crate) const EXTRA_OBJECTS: &str = "too many objects";
@@ -44,6 +45,7 @@ impl ExpectedState {
     /// Drops the expectations that the state after another baseline contradicts.
     pub(super) fn add(&mut self, state: &State) {
         let class_counts = count_classes(&state.objects);
+        // A class that earlier baselines didn't have gets the count `None`, because its count varies.
         for class in class_counts.keys() {
             self.class_counts.entry(class.clone()).or_default();
         }
@@ -64,8 +66,9 @@ impl ExpectedState {
         });
     }
 
-    /// Finds the objects that a state has beyond the baseline's, ignoring objects for which `is_relevant` is
-    /// false. The difference's text is a phrase such as `a private key "tls" and 2 certificates`.
+    /// Finds the objects that a state has in addition to the expected ones. Only objects that satisfy
+    /// `is_relevant` count. The difference's text is a phrase such as
+    /// `a private key "tls" and 2 certificates`.
     pub(crate) fn extra_objects(
         &self,
         state: &State,
@@ -75,9 +78,13 @@ impl ExpectedState {
 
         let mut phrases = Vec::new();
         for (class, present) in count_classes(&objects) {
-            // A class that no baseline has is expected to be empty. A class whose count varies isn't
-            // compared.
-            let Some(expected) = self.class_counts.get(&class).copied().unwrap_or(Some(0)) else { continue };
+            let expected = match self.class_counts.get(&class) {
+                Some(Some(count)) => *count,
+                // The count varies between the baselines, so it can't be compared.
+                Some(None) => continue,
+                // No baseline has an object of this class.
+                None => 0,
+            };
             match present.saturating_sub(expected) {
                 0 => {}
                 1 => phrases.push(self.describe_extra_object(&class, &objects)),
@@ -98,7 +105,8 @@ impl ExpectedState {
         });
 
         match extra {
-            // If labels are random, there is no way to tell which object is the extra one.
+            // Show the label only if labels are stable. With random labels, any object could be the extra
+            // one.
             Some((object, _)) if !self.objects_vary() && !object.label.is_empty() => {
                 format!("a {class} \"{}\"", object.label)
             }
@@ -116,13 +124,15 @@ impl ExpectedState {
                 Some(file) if file.size == 0 && expected.size > 0 => {
                     (format!("{path} is empty"), "a file is short")
                 }
-                // The threshold is generous, because the lengths of signatures and certificates vary.
+                // Only half of the size is required, because the lengths of signatures and certificates vary.
                 Some(file) if file.size < expected.size / 2 => (
                     format!("{path} has {} bytes instead of {}", file.size, expected.size),
                     "a file is short",
                 ),
                 Some(_) => continue,
             };
+            // If the content isn't known to be the same in all baselines, chance could explain the
+            // difference.
             missing.push(Difference::new(text, rule).uncertain_if(expected.hashes.is_none()));
         }
         missing
@@ -170,7 +180,8 @@ impl ExpectedState {
         let counts_before = count_classes(&state.earlier_objects);
         let counts_after = count_classes(&state.objects);
         for object in &state.earlier_objects {
-            // If the class has as many objects as before, a replacement exists and only its label is missing.
+            // If the class has as many objects as before, the object was replaced by one with another label,
+            // which doesn't count as destroying it.
             let has_fewer = counts_after.get(&object.class) < counts_before.get(&object.class);
             if self.objects.contains_key(object) && !present.contains_key(object) && has_fewer {
                 let text = format!("{} is gone", describe_object(object));
@@ -186,7 +197,7 @@ impl ExpectedState {
         for (path, expected) in &self.files {
             if state.files.get(path).is_some_and(|file| has_other_content(file, expected, strictness)) {
                 let text = format!("{path} has other content");
-                changed.push(Difference::new(text, "a file differs").uncertain_if(true));
+                changed.push(Difference::new(text, "a file differs").uncertain());
             }
         }
         changed
@@ -194,6 +205,7 @@ impl ExpectedState {
 
     /// Reports whether the labels or the number of objects differ between the baselines.
     fn objects_vary(&self) -> bool {
+        // `self.objects` has only the objects with stable labels. If nothing varies, that is all of them.
         let total: Option<usize> = self.class_counts.values().copied().sum();
         total != Some(self.objects.values().sum())
     }
@@ -204,7 +216,7 @@ fn common_file_state(first: FileState, second: FileState) -> FileState {
     let min_size = first.size.min(second.size);
     let max_size = first.size.max(second.size);
 
-    // If the size varies widely, the file is only required to have some content.
+    // Sizes may differ by an eighth plus one block. Beyond that, the file is only required to be nonempty.
     let varies_widely = max_size > min_size + min_size / 8 + CIPHER_BLOCK_LEN;
     FileState {
         size: if varies_widely { min_size.min(1) } else { min_size },
@@ -213,8 +225,8 @@ fn common_file_state(first: FileState, second: FileState) -> FileState {
 }
 
 fn has_other_content(file: &FileState, expected: &FileState, strictness: Strictness) -> bool {
-    // A longer file may be a log with an extra line about the error. `ExpectedState::missing` reports files
-    // that are much shorter.
+    // Files outside this range aren't compared here. A longer file may be a log with an extra line about the
+    // error, and `ExpectedState::missing` already reports a much shorter file.
     let compared_sizes = (expected.size / 2).max(1)..=expected.size;
     if !compared_sizes.contains(&file.size) {
         return false;

@@ -1,5 +1,8 @@
 //! The catalog of failures that `explore` injects.
 //!
+//! A *failure* is a way in which an HSM can fail, such as a restart. A *plan* injects one failure into one
+//! call. Failures are tried in three *rounds*, so that a short time budget covers the most revealing ones.
+//!
 //! Each [`FailureKind`] has one [`FailureSpec`] in `table.rs`. The planner, the evaluator and the runner take
 //! the properties of a failure from that table.
 
@@ -16,6 +19,7 @@ use strongroom_model::{AwsService, UnusualAnswer};
 pub(crate) use self::actions::Action;
 use crate::recording::RecordedCall;
 
+/// Defines [`FailureKind`]. Each line of the invocation names a variant and its constant in `table.rs`.
 macro_rules! kinds {
     ($($kind:ident = $row:ident,)*) => {
         /// A way in which real HSMs fail, or in which production differs from a test. The variants are
@@ -87,7 +91,8 @@ pub struct FailureSpec {
     /// The state that the program must restore afterward. `None` if a retry is enough.
     pub(crate) loss: Option<Loss>,
     pub(crate) clean_error: CleanError,
-    /// Some PKCS#11 modules never expose this failure. This clause tells the user what such a module does.
+    /// If some PKCS#11 modules never expose this failure, a clause for the report that describes such a
+    /// module: `restores sessions and logins by itself`.
     pub(crate) hidden_by: Option<&'static str>,
     /// Returns the actions for a PKCS#11 call, given the number of nodes in the cluster.
     pkcs11: fn(&RecordedCall, usize) -> Vec<Action>,
@@ -98,15 +103,15 @@ pub struct FailureSpec {
 /// When a failure is tried by default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tried {
-    /// By `explore` and by the test kits. Users' tests have assertions for each failure in this set, so
-    /// adding a failure to the set would break those tests.
+    /// By `explore`, and by the test kits that explore a single test. Users' tests have assertions for each
+    /// failure in this set, so adding a failure to the set would break those tests.
     ByAll,
     /// By `explore`, but not by the test kits.
     ByExplore,
     /// Only by `explore --server`.
     OnServers,
     /// Only if `--failures` names the failure.
-    OnRequest,
+    OnlyIfNamed,
 }
 
 /// Which calls get a plan for a failure.
@@ -114,12 +119,12 @@ pub enum Tried {
 pub(crate) enum Targets {
     /// One call from each group of similar calls.
     EachGroup,
-    /// A few sample calls, with a plan for each return code. The remaining groups only follow if the program
-    /// turns out to treat the codes differently.
-    Probes,
+    /// At first only a few sample calls, with a plan for each return code. The remaining groups follow if the
+    /// program turns out to treat the codes differently.
+    Samples,
     /// The first call of each function, because the failure mostly tests the module and not the program.
     EachFunction,
-    /// All calls of the function, in one plan.
+    /// All calls of the function at once, so one plan is enough.
     AllCalls,
     /// No particular call: the plan applies to the whole run.
     WholeRun,
@@ -145,12 +150,12 @@ pub enum Effect {
     /// The call doesn't return.
     Block,
     /// The call succeeds with a response that is valid, but rare.
-    Answer(UnusualAnswer),
+    UnusualResponse(UnusualAnswer),
     /// No call fails, but the program makes more calls, or its calls overlap.
     Load(Load),
 }
 
-/// A pattern of requests that is heavier than the three sequential requests of a baseline.
+/// A heavier pattern of requests to a server than in a run without faults, which sends three in a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Load {
     /// Many requests in a row.
@@ -189,17 +194,17 @@ pub(crate) enum Loss {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CleanError {
     /// Never a finding, because no program can succeed without an HSM or without permission.
-    Excused,
+    Unavoidable,
     /// A finding only with `--expect success`.
     Allowed,
-    /// A finding with `--expect success`. Otherwise the run gets this hint, because the failure is part of
-    /// normal operation.
+    /// A finding with `--expect success`. Otherwise the report shows this message as a hint, because the
+    /// failure is part of normal operation and a program should cope with it.
     Suspicious(&'static str),
     /// Always a finding, because no call has failed.
     Finding,
-    /// Never a finding, because the program's behavior may be a design choice. Every bad result except a
-    /// crash is reduced to this hint.
-    Choice(&'static str),
+    /// Never a finding, because the program's behavior may be intended. The same goes for every other bad
+    /// result except a crash. The report shows this message as a hint instead.
+    DesignChoice(&'static str),
 }
 
 impl FailureKind {
@@ -255,32 +260,36 @@ impl FailureSpec {
         matches!(self.loss, Some(Loss::Login | Loss::Sessions | Loss::Connection))
     }
 
+    /// Returns the [`Loss::description`], or the empty string if the program loses nothing.
+    pub(crate) fn loss_description(&self) -> &'static str {
+        self.loss.map_or("", Loss::description)
+    }
+
     /// Returns one action for each plan that injects this failure into a call. The list is empty if the
     /// failure can't happen to the call.
-    pub(crate) fn actions(&self, call: &RecordedCall, nodes: usize) -> Vec<Action> {
+    pub(crate) fn actions(&self, call: &RecordedCall, node_count: usize) -> Vec<Action> {
         match call.service() {
             Some(service) => (self.aws)(call, service),
-            None => (self.pkcs11)(call, nodes),
+            None => (self.pkcs11)(call, node_count),
         }
     }
 }
 
 impl Loss {
-    /// Returns the description of a loss. Finding IDs are built from these strings, so they must not change.
-    pub(crate) const fn id(loss: Option<Self>) -> &'static str {
-        match loss {
-            None => "",
-            Some(Self::SessionKeys) => "its session keys",
-            Some(Self::Login) => "its login",
-            Some(Self::Sessions) => "its sessions",
-            Some(Self::Connection) => "the module's connection",
+    /// Describes the lost state. Finding IDs are built from these strings, so they must not change.
+    const fn description(self) -> &'static str {
+        match self {
+            Self::SessionKeys => "its session keys",
+            Self::Login => "its login",
+            Self::Sessions => "its sessions",
+            Self::Connection => "the module's connection",
         }
     }
 }
 
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(Self::id(Some(*self)))
+        f.write_str(self.description())
     }
 }
 

@@ -1,21 +1,27 @@
 //! The properties of each kind of failure. [`FailureSpec`] describes the fields.
+//!
+//! The strings in the `pkcs11` and `aws` fields are lines of a fault plan, which
+//! `docs/reference/fault-plans.md` describes.
 
 use std::time::Duration;
 
-use strongroom_model::UnusualAnswer::{LeadingZeroR, LeadingZeroS, OtherSlot, ShortPage};
+use strongroom_model::UnusualAnswer::{self, LeadingZeroR, LeadingZeroS, OtherSlot, ShortPage};
 use strongroom_model::{AWS_THROTTLING, Function};
 
 use super::actions::{
-    always, answers, does_work, lose_reply, needs_login, never, other_codes, returns, when,
+    always, does_work, lose_reply, needs_login, never, other_codes, returns, unusual_responses, when,
 };
 use super::{CleanError, Effect, FailureSpec, Load, Loss, Span, Targets, Tried};
 
-/// How long the failure `removed` keeps the token away.
+/// How long the token is absent in the failure `removed`.
 const REMOVAL_TIME: Duration = Duration::from_millis(500);
 /// The delay that the failure `slow` adds to a call.
 const SLOW_DELAY: Duration = Duration::from_secs(3);
 const HANG_ACTION: &str = "hang = \"120s\"";
 const RESTORES_SESSIONS: &str = "restores sessions and logins by itself";
+/// An ECDSA signature consists of the numbers `r` and `s`, and each gets a plan of its own.
+const LEADING_ZEROS: [(UnusualAnswer, Option<&str>); 2] =
+    [(LeadingZeroR, None), (LeadingZeroS, Some("of s"))];
 
 pub(super) const ERROR: FailureSpec = FailureSpec {
     name: "error",
@@ -41,7 +47,7 @@ pub(super) const OUTAGE: FailureSpec = FailureSpec {
     effect: Effect::Unreachable,
     span: Span::Run,
     loss: None,
-    clean_error: CleanError::Excused,
+    clean_error: CleanError::Unavoidable,
     hidden_by: None,
     pkcs11: |_, _| always(returns("CKR_DEVICE_ERROR") + "\nonwards = true"),
     aws: |_, service| always(returns(service.internal) + "\nonwards = true"),
@@ -130,13 +136,14 @@ pub(super) const LEADING_ZERO: FailureSpec = FailureSpec {
     meaning: "this ECDSA signature has a number that begins with a zero byte, as some do by chance",
     tried: Tried::ByExplore,
     targets: Targets::EachGroup,
-    effect: Effect::Answer(LeadingZeroR),
+    // This also stands for `LeadingZeroS`, which the evaluator treats the same way.
+    effect: Effect::UnusualResponse(LeadingZeroR),
     span: Span::Call,
     loss: None,
     clean_error: CleanError::Finding,
     hidden_by: None,
-    pkcs11: |call, _| answers(call, &[(LeadingZeroR, None), (LeadingZeroS, Some("of s"))]),
-    aws: |call, _| answers(call, &[(LeadingZeroR, None), (LeadingZeroS, Some("of s"))]),
+    pkcs11: |call, _| unusual_responses(call, &LEADING_ZEROS),
+    aws: |call, _| unusual_responses(call, &LEADING_ZEROS),
 };
 
 pub(super) const SHORT_PAGE: FailureSpec = FailureSpec {
@@ -145,13 +152,13 @@ pub(super) const SHORT_PAGE: FailureSpec = FailureSpec {
     meaning: "this call returns only one item, although more follow",
     tried: Tried::ByExplore,
     targets: Targets::EachGroup,
-    effect: Effect::Answer(ShortPage),
+    effect: Effect::UnusualResponse(ShortPage),
     span: Span::Call,
     loss: None,
     clean_error: CleanError::Finding,
     hidden_by: Some("always fills the array of C_FindObjects"),
-    pkcs11: |call, _| answers(call, &[(ShortPage, None)]),
-    aws: |call, _| answers(call, &[(ShortPage, None)]),
+    pkcs11: |call, _| unusual_responses(call, &[(ShortPage, None)]),
+    aws: |call, _| unusual_responses(call, &[(ShortPage, None)]),
 };
 
 pub(super) const OTHER_SLOT: FailureSpec = FailureSpec {
@@ -160,14 +167,14 @@ pub(super) const OTHER_SLOT: FailureSpec = FailureSpec {
     meaning: "slots that the program can't use come first in the list",
     tried: Tried::ByExplore,
     targets: Targets::AllCalls,
-    effect: Effect::Answer(OtherSlot),
+    effect: Effect::UnusualResponse(OtherSlot),
     span: Span::UntilRestored,
     loss: None,
-    clean_error: CleanError::Choice(
+    clean_error: CleanError::DesignChoice(
         "The program fails or behaves differently if other slots come first. Choose the token by its label",
     ),
     hidden_by: None,
-    pkcs11: |call, _| answers(call, &[(OtherSlot, None)]),
+    pkcs11: |call, _| unusual_responses(call, &[(OtherSlot, None)]),
     aws: never,
 };
 
@@ -268,7 +275,8 @@ pub(super) const REINITIALIZE: FailureSpec = FailureSpec {
     name: "reinitialize",
     round: 2,
     meaning: "all calls fail until C_Finalize and C_Initialize",
-    // Only servers are tested by default, because a command initializes the module anew at its next start.
+    // By default, this is only tried on servers. A command recovers anyway, because its next run initializes
+    // the module again.
     tried: Tried::OnServers,
     targets: Targets::EachGroup,
     effect: Effect::Rejection,
@@ -276,7 +284,8 @@ pub(super) const REINITIALIZE: FailureSpec = FailureSpec {
     loss: Some(Loss::Connection),
     clean_error: CleanError::Allowed,
     hidden_by: Some("reconnects without C_Initialize"),
-    // Calls without a session come from the libraries for OpenSSL and Java, which have no `C_Finalize`.
+    // Calls without a session get no plan. They come from Strongroom's libraries for OpenSSL and Java, which
+    // have no `C_Finalize` to recover with.
     pkcs11: |call, _| when(does_work(call) && call.arguments.session.is_some(), "forget = \"clients\""),
     aws: never,
 };
@@ -320,7 +329,7 @@ pub(super) const DENIED: FailureSpec = FailureSpec {
     effect: Effect::Rejection,
     span: Span::Call,
     loss: None,
-    clean_error: CleanError::Excused,
+    clean_error: CleanError::Unavoidable,
     hidden_by: None,
     pkcs11: never,
     aws: |_, service| always(returns(service.denied)),
@@ -331,7 +340,7 @@ pub(super) const CODE: FailureSpec = FailureSpec {
     round: 3,
     meaning: "this one call returns another error code",
     tried: Tried::ByExplore,
-    targets: Targets::Probes,
+    targets: Targets::Samples,
     effect: Effect::ReturnCode,
     span: Span::Call,
     loss: None,
@@ -352,8 +361,10 @@ pub(super) const NODE: FailureSpec = FailureSpec {
     loss: None,
     clean_error: CleanError::Allowed,
     hidden_by: None,
-    // A call without a node was handled inside the module, so stopping a node wouldn't affect it.
-    pkcs11: |call, nodes| call.node.map_or_else(Vec::new, |node| when(nodes > 1, format!("stop = {node}"))),
+    // A call without a node gets no plan. The module handled it alone, so stopping a node wouldn't affect it.
+    pkcs11: |call, node_count| {
+        call.node.map_or_else(Vec::new, |node| when(node_count > 1, format!("stop = {node}")))
+    },
     aws: never,
 };
 
@@ -377,7 +388,7 @@ pub(super) const HANG: FailureSpec = FailureSpec {
     round: 3,
     meaning: "this call gets no response for two minutes",
     // This failure isn't tried by default, because every program without its own timeout would hang.
-    tried: Tried::OnRequest,
+    tried: Tried::OnlyIfNamed,
     targets: Targets::EachFunction,
     effect: Effect::Block,
     span: Span::Run,

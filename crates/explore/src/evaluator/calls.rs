@@ -1,4 +1,7 @@
 //! The rules that examine the calls of a run, and the queries about calls that other rules share.
+//!
+//! The *baseline* is the command's behavior without faults. A *product* is something that the command needs
+//! from the HSM, such as a signature, and is named after its function: `C_Sign`.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -14,7 +17,9 @@ use crate::{Effect, Exit, Limit, RunHint, RunResult, Span, functions};
 const MIN_LASTING_FAILURES: usize = 3;
 /// The minimum number of calls from one call site that count as a loop.
 pub(super) const MIN_LOOP_CALLS: usize = 3;
-/// A retry storm has more calls than three times the baseline's, plus this margin.
+/// A retry storm has more than this many times the baseline's calls, plus [`STORM_MARGIN`].
+const STORM_FACTOR: usize = 3;
+/// The number of additional calls that a command may always make without counting as a retry storm.
 pub(super) const STORM_MARGIN: usize = 50;
 /// The shortest gap between two calls that counts as a deliberate delay, in seconds.
 const MIN_BACKOFF_SECONDS: f64 = 0.1;
@@ -32,20 +37,21 @@ impl Evaluator<'_> {
         self.fault_index().map_or(&[], |index| &self.run.recording.calls[index..])
     }
 
-    /// Returns the calls since the fault that failed, except cleanup steps and errors that the baseline has,
-    /// too.
+    /// Returns the failed calls since the fault, except cleanup steps and errors that also occur in the
+    /// baseline.
     pub(super) fn new_failures(&self) -> impl Iterator<Item = &RecordedCall> {
         self.since_fault()
             .iter()
             .filter(|call| call.has_failed() && !call.is_cleanup() && !self.baseline.expects_error(call))
     }
 
-    /// Returns a hint if an AWS SDK may have retried the failed call itself, hiding the fault from the
-    /// program.
+    /// Returns a hint if the failed call was retried, and it's unknown whether the program or its AWS SDK did
+    /// that. A retry by the SDK would have hidden the fault from the program.
     pub(super) fn unidentified_retry(&self) -> Option<RunHint> {
-        let [fault, next, ..] = self.since_fault() else { return None };
-        let has_no_invocation_id = fault.service().is_some() && fault.stack_name.is_none();
-        let is_retried = fault.has_failed() && next.is_ok() && next.function == fault.function;
+        let [hit, next, ..] = self.since_fault() else { return None };
+        // For an AWS call, `stack_name` is the invocation ID, by which an SDK's retries are recognized.
+        let has_no_invocation_id = hit.service().is_some() && hit.stack_name.is_none();
+        let is_retried = hit.has_failed() && next.is_ok() && next.function == hit.function;
         if !has_no_invocation_id || !is_retried {
             return None;
         }
@@ -61,15 +67,17 @@ impl Evaluator<'_> {
         call.is_hit_by(self.plan, self.run.fault_line)
     }
 
-    /// Reports whether a call had its intended effect on the HSM. A call whose reply was lost did.
+    /// Reports whether a call had its intended effect on the HSM. That includes a call whose reply was lost.
     pub(super) fn took_effect(&self, call: &RecordedCall) -> bool {
         call.is_ok()
-            || (self.failure.effect == Effect::LostReply && self.is_hit(call))
+            || (self.fault_spec.effect == Effect::LostReply && self.is_hit(call))
             || self.only_cancels(call)
     }
 
-    /// Reports whether a call only cancels its operation, so that its failure loses no result. If an `Update`
-    /// call failed, the operation did have data, and a result was lost.
+    /// Reports whether a call only cancels its operation, so that its failure loses no product.
+    ///
+    /// If any `Update` call of the run failed, no call counts as a mere cancellation, because that operation
+    /// had data and its product was lost.
     fn only_cancels(&self, call: &RecordedCall) -> bool {
         let mut calls = self.run.recording.calls.iter();
         self.baseline.cancellations.contains(&(call.function.clone(), call.nth))
@@ -80,7 +88,8 @@ impl Evaluator<'_> {
     pub(super) fn culprit(&self, result: RunResult) -> Option<&RecordedCall> {
         let calls = self.since_fault();
 
-        // In an outage, another thread's call can end before the call that the plan targets.
+        // Prefer the targeted function to the first call that the fault hit. An outage also hits other
+        // threads, and their calls can be recorded before the targeted call.
         self.later_culprit(result)
             .or_else(|| calls.iter().find(|call| self.is_hit(call) && call.function == self.plan.function))
             .or(calls.first())
@@ -92,18 +101,19 @@ impl Evaluator<'_> {
         if result == RunResult::Storm {
             return main_loop(calls.filter(|call| call.is_counted())).next();
         }
-        if !self.failure.affects_later_calls() {
+        if !self.fault_spec.affects_later_calls() {
             return None;
         }
 
         let mut failed = calls.filter(|call| call.has_failed());
         match result {
-            // Before a deadlock, which calls of other threads fail depends on timing. Finding IDs must not.
+            // This is a deadlock. Blame the targeted call, because it depends on timing which calls of other
+            // threads fail, and finding IDs must be reproducible.
             RunResult::Hang if self.run.ended.exit == Exit::Stopped(Limit::Time) && !self.keeps_calling() => {
                 None
             }
             RunResult::Crash => failed.next_back(),
-            RunResult::Lasting if self.failure.is_outage() => None,
+            RunResult::Lasting if self.fault_spec.is_outage() => None,
             RunResult::Hang | RunResult::Lasting => {
                 main_loop(failed.clone()).next().or_else(|| failed.next())
             }
@@ -111,13 +121,15 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Returns the last failed call in the same thread as `fault`. An outage can start long before the error
-    /// that blocks a program, and which calls fail in other threads depends on timing.
-    pub(super) fn last_failure_of_thread(&self, fault: &RecordedCall) -> Option<&RecordedCall> {
-        self.new_failures().filter(|call| (call.process, call.thread) == (fault.process, fault.thread)).last()
+    /// Returns the last failed call in the thread that made the call `hit`.
+    ///
+    /// The last failure is the one that blocks a program, because an outage can start long before. Other
+    /// threads are ignored, because their failures depend on timing.
+    pub(super) fn last_failure_of_thread(&self, hit: &RecordedCall) -> Option<&RecordedCall> {
+        self.new_failures().filter(|call| (call.process, call.thread) == (hit.process, hit.thread)).last()
     }
 
-    /// Returns the first call of a retry loop. The result doesn't depend on which call of the loop fails.
+    /// Returns the first call of a retry loop. It's the same call no matter where in the loop the fault hit.
     pub(super) fn loop_head(&self) -> Option<&RecordedCall> {
         let calls = self.since_fault().iter().filter(|call| !call.is_cleanup());
         let sites: Vec<_> = main_loop(calls).map(RecordedCall::site).collect();
@@ -127,26 +139,27 @@ impl Evaluator<'_> {
     /// Returns the calls, except cleanup steps, that started after the fault had ended.
     fn calls_after_fault(&self, fault_index: usize) -> impl Iterator<Item = &RecordedCall> {
         let calls = &self.run.recording.calls;
-        let last_affected = calls.iter().rposition(|call| match self.failure.span {
+        let last_affected = calls.iter().rposition(|call| match self.fault_spec.span {
             Span::Burst => self.is_hit(call),
             Span::Time(_) => call.result == "CKR_TOKEN_NOT_PRESENT",
             Span::Call | Span::UntilRestored | Span::Run => false,
         });
         let last_affected = last_affected.unwrap_or(fault_index).max(fault_index);
 
-        let fault = &calls[fault_index];
-        let fault_seconds = if let Span::Time(time) = self.failure.span { time.as_secs_f64() } else { 0.0 };
+        let hit = &calls[fault_index];
+        let fault_seconds =
+            if let Span::Time(time) = self.fault_spec.span { time.as_secs_f64() } else { 0.0 };
         calls[last_affected + 1..]
             .iter()
-            .filter(move |call| fault.seconds_until(call) >= fault_seconds && !call.is_cleanup())
+            .filter(move |call| hit.seconds_until(call) >= fault_seconds && !call.is_cleanup())
     }
 
-    /// Returns how many times the baseline produces each result.
-    fn needed_results(&self) -> BTreeMap<&'static str, usize> {
+    /// Returns how many of each product the baseline obtains.
+    fn needed_products(&self) -> BTreeMap<&'static str, usize> {
         let mut needed = BTreeMap::<&str, usize>::new();
-        for (function, count) in &self.baseline.successes {
-            if let Some(result) = functions::result_of(function) {
-                *needed.entry(result).or_default() += count;
+        for (function, count) in &self.baseline.success_counts {
+            if let Some(product) = functions::product_of(function) {
+                *needed.entry(product).or_default() += count;
             }
         }
         needed
@@ -155,56 +168,58 @@ impl Evaluator<'_> {
     /// Reports whether every function, except cleanup steps, succeeded at least as often as in the baseline.
     pub(super) fn has_done_all_work(&self) -> bool {
         let successes = self.run.recording.count_by_function(|call| self.took_effect(call));
-        let mut needed = self.baseline.successes.iter().filter(|(function, _)| !functions::closes(function));
+        let mut needed =
+            self.baseline.success_counts.iter().filter(|(function, _)| !functions::is_cleanup(function));
         needed.all(|(function, needed)| successes.get(function).is_some_and(|count| count >= needed))
     }
 
-    /// Returns a difference for each result that the command obtained less often than the baseline did.
-    pub(super) fn missing_results(&self) -> Vec<Difference> {
+    /// Returns a difference for each product that the command obtained fewer times than the baseline did.
+    pub(super) fn missing_products(&self) -> Vec<Difference> {
         let recording = &self.run.recording;
 
-        // If the command's calls vary and none of them failed, a missing result isn't caused by the fault.
+        // If the command's calls vary and none of them failed, chance explains a missing product.
         let calls_vary = self.baseline.calls_vary();
         if calls_vary && recording.first_failure().is_none() {
             return Vec::new();
         }
 
-        // A test that expects an error also passes with the injected error, and skips its remaining calls.
+        // A test that expects an error also passes with the injected error, and then rightly skips its
+        // remaining calls. So products aren't counted if the fault hit such a test.
         let test = self.fault_index().and_then(|index| recording.test_of(index));
         if test.is_some_and(|test| self.baseline.tests_with_errors.contains(test)) {
             return Vec::new();
         }
 
-        self.needed_results()
+        self.needed_products()
             .into_iter()
-            .filter_map(|(result, needed)| self.missing_result(result, needed, &recording.calls))
+            .filter_map(|(product, needed)| self.missing_product(product, needed, &recording.calls))
             .map(|difference| difference.uncertain_if(calls_vary))
             .collect()
     }
 
-    /// Returns a difference if the fault kept `calls`, which belong to a command or a request, from producing
-    /// a result `needed` times. A retry restores the count, but a later call for another purpose doesn't.
-    pub(super) fn missing_result<'c>(
+    /// Returns a difference if the fault kept a command or a request from obtaining a product `needed` times.
+    /// `calls` are the calls of that command or request. A successful retry makes up for a failed call.
+    pub(super) fn missing_product<'c>(
         &self,
-        result: &str,
+        product: &str,
         needed: usize,
         calls: impl IntoIterator<Item = &'c RecordedCall>,
     ) -> Option<Difference> {
         let calls: Vec<_> = calls.into_iter().filter(|call| call.is_counted()).collect();
-        let attempts: Vec<_> = calls.iter().copied().filter(|call| call.produces() == Some(result)).collect();
+        let attempts: Vec<_> = calls.iter().copied().filter(|call| call.product() == Some(product)).collect();
         let obtained = attempts.iter().filter(|call| self.took_effect(call)).count();
         if obtained >= needed {
             return None;
         }
 
-        // The program may compute a result that needs no HSM in software. Such a result only counts as
-        // missing if one of its own calls failed.
-        let needs_hsm = functions::needs_hsm(result);
+        // A program may fall back to software for a product that needs no HSM, such as a digest. So such a
+        // product only counts as missing if one of the attempts to obtain it failed.
+        let needs_hsm = functions::needs_hsm(product);
         let is_missing = match attempts.last() {
             None => needs_hsm,
             Some(last) if !self.took_effect(last) && !is_negative_verification(last) => true,
-            // A lower count proves nothing if the count also varies between the baselines.
-            Some(_) if self.baseline.varying_results.contains(result) => false,
+            // A lower count proves nothing if the count also varies between the runs without a fault.
+            Some(_) if self.baseline.varying_products.contains(product) => false,
             Some(_) if needs_hsm => calls.iter().any(|call| self.failed_due_to_fault(call)),
             Some(_) => attempts.iter().any(|call| self.failed_due_to_fault(call)),
         };
@@ -213,11 +228,11 @@ impl Evaluator<'_> {
         }
 
         let text = if obtained == 0 {
-            format!("{result} never succeeded")
+            format!("{product} never succeeded")
         } else {
-            format!("{result} succeeded only {obtained} of {needed} times")
+            format!("{product} succeeded only {obtained} of {needed} times")
         };
-        Some(Difference::new(text, format!("no {result}")))
+        Some(Difference::new(text, format!("no {product}")))
     }
 
     /// Reports whether the fault, directly or indirectly, kept a call from doing its work.
@@ -230,7 +245,7 @@ impl Evaluator<'_> {
 
     /// Returns the calls that show whether the command recovers from the fault.
     ///
-    /// If the command reports failure, processes that started after the fault are ignored. They fail only
+    /// If the command reports failure, processes that started after the fault are ignored. They may fail just
     /// because the failed step didn't produce their input.
     fn recovery_calls(&self, fault_index: usize) -> impl Iterator<Item = &RecordedCall> {
         let mut ignored_processes = HashSet::new();
@@ -247,16 +262,17 @@ impl Evaluator<'_> {
     }
 
     /// Detects a command that continues after a temporary fault, but whose calls keep failing.
-    pub(super) fn keeps_failing(&self) -> Option<Verdict> {
-        if self.failure.span == Span::Run {
+    pub(super) fn detect_lasting_failure(&self) -> Option<Verdict> {
+        if self.fault_spec.span == Span::Run {
             return None;
         }
         let fault_index = self.fault_index()?;
 
+        // Count how many more calls of the hit function the command makes in the baseline.
         let calls = &self.run.recording.calls[..=fault_index];
-        let fault = &calls[fault_index];
-        let done = calls.iter().filter(|call| call.is_counted() && call.function == fault.function).count();
-        let remaining = self.baseline.successes.get(&fault.function)?.checked_sub(done)?;
+        let hit = &calls[fault_index];
+        let done = calls.iter().filter(|call| call.is_counted() && call.function == hit.function).count();
+        let remaining = self.baseline.success_counts.get(&hit.function)?.checked_sub(done)?;
         if remaining < MIN_LASTING_FAILURES {
             return None;
         }
@@ -264,7 +280,7 @@ impl Evaluator<'_> {
         // A few failures may just be the retries of a command that then gives up. So at least half of the
         // remaining work must fail.
         let (function, failed, code) = self.longest_failure_streak(fault_index)?;
-        let baseline_failures = self.baseline.failures.get(function).copied().unwrap_or_default();
+        let baseline_failures = self.baseline.failure_counts.get(function).copied().unwrap_or_default();
         if failed < baseline_failures + MIN_LASTING_FAILURES.max(remaining.div_ceil(2)) {
             return None;
         }
@@ -292,30 +308,32 @@ impl Evaluator<'_> {
         Some((function, length, code))
     }
 
-    /// Detects a command that finishes its loop after a temporary fault, but never obtains its result again.
+    /// Detects a command that finishes its loop after a temporary fault, but never obtains its product again.
     /// This can happen without any failed call, for example if the search for a key keeps finding nothing.
-    pub(super) fn never_works_again(&self) -> Option<Verdict> {
-        if self.failure.span == Span::Run || self.run.ended.is_success() {
+    pub(super) fn detect_lost_product(&self) -> Option<Verdict> {
+        if self.fault_spec.span == Span::Run || self.run.ended.is_success() {
             return None;
         }
         let fault_index = self.fault_index()?;
 
-        // A command that gives up and deletes its keys also searches for them, which would look like its
-        // loop.
+        // Skip a command that changes state after the fault. It may have given up and deleted its keys, and
+        // its searches for those keys would be mistaken for its loop.
         let (before, after) = self.run.recording.calls.split_at(fault_index);
-        if after.iter().any(|call| call.is_ok() && functions::changes(&call.function)) {
+        if after.iter().any(|call| call.is_ok() && functions::changes_state(&call.function)) {
             return None;
         }
 
-        for (result, needed) in self.needed_results() {
-            let remaining = needed.saturating_sub(count_successes(before, result));
-            let Some(iterations) = self.iterations_after_fault(fault_index, result, needed) else { continue };
+        for (product, needed) in self.needed_products() {
+            let remaining = needed.saturating_sub(count_obtained(before, product));
+            let Some(iterations) = self.iterations_after_fault(fault_index, product, needed) else {
+                continue;
+            };
 
             // The command must have attempted at least three quarters of its remaining iterations.
             let finishes_loop = remaining > MIN_LASTING_FAILURES && 4 * iterations >= 3 * remaining;
-            if finishes_loop && count_successes(after, result) == 0 {
+            if finishes_loop && count_obtained(after, product) == 0 {
                 return Some(self.lasting_finding(format!(
-                    "the fault is over and it keeps running, but {result} never succeeds again, \
+                    "the fault is over and it keeps running, but {product} never succeeds again, \
                      instead of {remaining} times"
                 )));
             }
@@ -323,11 +341,11 @@ impl Evaluator<'_> {
         None
     }
 
-    /// Estimates how often the loop that produces `result` ran after the fault. In the baseline, the loop
-    /// runs `needed` times. Returns `None` if the baseline has no such loop.
-    fn iterations_after_fault(&self, fault_index: usize, result: &str, needed: usize) -> Option<usize> {
-        let estimates = self.baseline.loops.get(result)?.iter().filter_map(|function| {
-            let calls_per_iteration = (self.baseline.successes.get(function)? / needed).max(1);
+    /// Estimates how many times the loop that obtains `product` ran after the fault. In the baseline, the
+    /// loop runs `needed` times. Returns `None` if the baseline has no such loop.
+    fn iterations_after_fault(&self, fault_index: usize, product: &str, needed: usize) -> Option<usize> {
+        let estimates = self.baseline.loops.get(product)?.iter().filter_map(|function| {
+            let calls_per_iteration = (self.baseline.success_counts.get(function)? / needed).max(1);
             let calls = self
                 .recovery_calls(fault_index)
                 .filter(|call| call.is_counted() && call.function == *function);
@@ -339,7 +357,7 @@ impl Evaluator<'_> {
     fn lasting_finding(&self, text: String) -> Verdict {
         let difference =
             Difference::new(text, "calls go on failing").uncertain_if(self.baseline.calls_vary());
-        Verdict::finding(RunResult::Lasting, "", difference)
+        Verdict::finding(RunResult::Lasting, difference)
     }
 
     /// Reports whether the last three delays between calls grew exponentially.
@@ -352,7 +370,7 @@ impl Evaluator<'_> {
     }
 
     /// Detects a command that makes far more calls than the baseline.
-    pub(super) fn retry_storm(&self) -> Option<Verdict> {
+    pub(super) fn detect_retry_storm(&self) -> Option<Verdict> {
         let calls = self.run.recording.len();
         if calls <= self.storm_threshold() {
             return None;
@@ -363,17 +381,17 @@ impl Evaluator<'_> {
             return None;
         }
 
-        let text = format!("{} instead of {}", pluralize(calls, "call"), self.baseline.calls);
-        Some(Verdict::finding(RunResult::Storm, "", Difference::new(text, "too many calls")))
+        let text = format!("{} instead of {}", pluralize(calls, "call"), self.baseline.call_count);
+        Some(Verdict::finding(RunResult::Storm, Difference::new(text, "too many calls")))
     }
 
     /// Returns the highest number of calls that isn't a retry storm.
     pub(super) const fn storm_threshold(&self) -> usize {
-        3 * self.baseline.calls + STORM_MARGIN
+        STORM_FACTOR * self.baseline.call_count + STORM_MARGIN
     }
 
-    /// Reports whether a command that was killed was still making calls about halfway through its running
-    /// time.
+    /// Reports whether a command that was killed had been busy making calls, rather than waiting. That is
+    /// assumed if its calls span about half of its running time or more.
     pub(super) fn keeps_calling(&self) -> bool {
         let calls = &self.run.recording.calls;
         let calling_seconds =
@@ -383,9 +401,10 @@ impl Evaluator<'_> {
     }
 }
 
-/// Finds the loop that makes most of these calls, and returns one call from each of its call sites. A site
-/// belongs to the loop if it has more than two thirds as many calls as the busiest site, so the result
-/// doesn't depend on where in the loop the fault started or the run ended.
+/// Finds the loop that makes most of these calls, and returns one call from each of its call sites.
+///
+/// A site belongs to the loop if it has more than two thirds as many calls as the busiest site. With that
+/// tolerance, it doesn't matter where in the loop the fault started or the run ended.
 fn main_loop<'a>(calls: impl Iterator<Item = &'a RecordedCall>) -> impl Iterator<Item = &'a RecordedCall> {
     let sites = count_by_site(calls);
     let max = sites.iter().map(|(count, _)| *count).max().unwrap_or(0);
@@ -396,11 +415,12 @@ fn main_loop<'a>(calls: impl Iterator<Item = &'a RecordedCall>) -> impl Iterator
         .map(|(_, call)| call)
 }
 
-fn count_successes(calls: &[RecordedCall], result: &str) -> usize {
-    calls.iter().filter(|call| call.is_counted() && call.is_ok() && call.produces() == Some(result)).count()
+fn count_obtained(calls: &[RecordedCall], product: &str) -> usize {
+    calls.iter().filter(|call| call.is_counted() && call.is_ok() && call.product() == Some(product)).count()
 }
 
-/// Reports whether a call found a signature or MAC to be invalid. Such an error is the verification's result.
+/// Reports whether a call found a signature or MAC to be invalid. Despite its error, such a call did its
+/// work.
 fn is_negative_verification(call: &RecordedCall) -> bool {
     ["CKR_SIGNATURE_INVALID", "KMSInvalidSignatureException", "KMSInvalidMacException"]
         .contains(&call.result.as_str())

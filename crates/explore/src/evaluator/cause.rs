@@ -5,16 +5,16 @@
 //! another. Missing code, such as a missing reconnect, has no call site. It's identified by the state in
 //! which the program gets stuck.
 //!
-//! Users store the IDs in their files of known findings, so no string that goes into an ID may change.
+//! Users accept a finding by listing its ID in a file, so no string that goes into an ID may change.
+//! `findings/ids.rs` explains how the different IDs are used.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::UnusualAnswer;
 
 use super::location::Location;
 use super::place::{Lines, Place};
-use super::{Evaluator, STAYS_DOWN, Verdict, WAITS};
+use super::{Evaluator, SERVER_DOWN_RULE, Verdict, WAITING_RULE};
 use crate::baseline::EXTRA_OBJECTS;
-use crate::catalog::Loss;
 use crate::findings::legacy_ids::LegacyId;
 use crate::recording::RecordedCall;
 use crate::stack::Depth;
@@ -27,17 +27,18 @@ pub struct Cause {
     pub mistake: Mistake,
     /// A hash of the mistake and its location, without line numbers.
     pub id: String,
-    /// A hash like `id`, but with line numbers. Runs with the same key belong to the same finding.
+    /// A hash like `id`, but with line numbers. Runs with the same `key` belong to the same finding.
     pub key: String,
-    /// The key, the state that the program lost, and the return code that it keeps getting. The runner waits
-    /// for a recovery only once for each symptom.
+    /// Identifies how the program is stuck: by `key`, the state that it lost, and the return code that it
+    /// keeps getting. The runner waits the full time for a recovery only once for each symptom.
     pub symptom: String,
     /// A lowercase clause that describes the mistake, such as `never reconnects`.
     pub title: String,
+    /// The inputs of the ID that the finding had up to version 0.4.
     #[serde(rename = "former")]
     pub(crate) legacy: LegacyId,
-    /// For a crash or a deadlock, the ID and the key computed from the call that triggered it. Users' files
-    /// of known findings can contain these instead of `id` and `key`.
+    /// For a crash or a deadlock, a second pair of `id` and `key`, which is computed from the failed call
+    /// that triggered it. Users can accept the finding by either pair.
     #[serde(default)]
     pub(crate) by_trigger: Option<(String, String)>,
     /// The IDs that the mistake may have had before its callers were edited, or in an earlier version.
@@ -48,7 +49,7 @@ pub struct Cause {
     pub(crate) trigger_aliases: Vec<String>,
 }
 
-/// The hashes of a mistake at one location. The fields are those of [`Cause`].
+/// The hashes of a mistake at one location. [`Cause`] describes the fields.
 struct Identity {
     id: String,
     key: String,
@@ -121,18 +122,18 @@ impl Cause {
 }
 
 impl Evaluator<'_> {
-    /// Adds the cause to a verdict that a rule has produced. A verdict without a finding is returned
-    /// unchanged.
+    /// Adds the cause to a verdict that a rule has produced. Any other verdict is returned unchanged.
     pub(super) fn add_cause(&self, mut verdict: Verdict) -> Verdict {
         let Some(rule) = verdict.rule.take() else { return verdict };
         let legacy = self.legacy_id(&verdict, &rule);
         let stall = self.stall();
 
-        let is_stalled =
-            verdict.result == RunResult::Lasting || (verdict.result == RunResult::Hang && rule == STAYS_DOWN);
-        let mut diagnosis = match self.failure.effect {
+        // A *stall* is a program that keeps failing after the fault has ended.
+        let is_stalled = verdict.result == RunResult::Lasting
+            || (verdict.result == RunResult::Hang && rule == SERVER_DOWN_RULE);
+        let mut diagnosis = match self.fault_spec.effect {
             Effect::Load(load) => self.diagnose_load(load, &verdict, &rule),
-            Effect::Answer(answer) => self.diagnose_unusual_answer(answer),
+            Effect::UnusualResponse(answer) => self.diagnose_unusual_answer(answer),
             _ if is_stalled => self.diagnose_stall(&stall, &mut verdict),
             _ => self.diagnose(&verdict, &rule),
         };
@@ -142,11 +143,12 @@ impl Evaluator<'_> {
             None => (None, Vec::new()),
         };
         let Identity { id, key, aliases } = self.identify(&diagnosis);
-        let loss = Loss::id(self.failure.loss);
-        let symptom = format!("{key} {loss} {}", stall.failure.map_or("", |call| &call.result));
+        let loss = self.fault_spec.loss_description();
+        let recurring_code = stall.recurring_failure.map_or("", |call| &call.result);
+        let symptom = format!("{key} {loss} {recurring_code}");
 
         let Diagnosis { mistake, title, call, .. } = diagnosis;
-        verdict.has_recurring_code = stall.failure.is_some();
+        verdict.has_recurring_code = stall.recurring_failure.is_some();
         verdict.stack = call.map(RecordedCall::stack).cloned().unwrap_or_default();
         verdict.cause =
             Some(Cause { mistake, id, key, symptom, title, legacy, by_trigger, aliases, trigger_aliases });
@@ -155,12 +157,13 @@ impl Evaluator<'_> {
 
     fn identify(&self, diagnosis: &Diagnosis<'_>) -> Identity {
         let Diagnosis { mistake, location, .. } = diagnosis;
-        // A missing reconnect has no location, so the lost state distinguishes its keys.
-        let variant = if *mistake == Mistake::NoReconnect { Loss::id(self.failure.loss) } else { "" };
+        // A missing reconnect has no line numbers, so its key is refined by the state that was lost instead.
+        let variant = if *mistake == Mistake::NoReconnect { self.fault_spec.loss_description() } else { "" };
 
         let id = hash_id(*mistake, &location.name);
         let key = hash_key(&id, &location.lines, variant);
 
+        // Earlier versions hashed only the innermost frames, and those IDs stay valid as aliases.
         let inner_id = hash_id(*mistake, &location.inner_name);
         let mut aliases = vec![hash_key(&inner_id, &location.inner_lines, variant), inner_id];
         aliases.extend(location.aliases.iter().map(|name| hash_id(*mistake, name)));
@@ -169,14 +172,15 @@ impl Evaluator<'_> {
         Identity { id, key, aliases }
     }
 
-    /// Relocates a crash or a deadlock from the call that triggered it to the place that all of its triggers
-    /// share. Returns the identity from before the move, or `None` if the diagnosis is unchanged.
+    /// Moves the diagnosis of a crash or a deadlock from the call that triggered it to the place that all of
+    /// its triggers share. Returns the identity from before the move, or `None` if the diagnosis is
+    /// unchanged.
     fn move_to_root_cause<'a>(&'a self, diagnosis: &mut Diagnosis<'a>) -> Option<Identity> {
         let by_trigger = self.identify(diagnosis);
 
         match diagnosis.mistake {
             Mistake::Crash if !self.plan.is_load() => diagnosis.location = self.crash_location()?,
-            // A server's deadlock is already located at its last failed call.
+            // Only a command's deadlock is moved. A server's is already located at its last failed call.
             Mistake::Deadlock if self.run.server.is_none() => {
                 let last_failure = self.last_failure_of_thread(diagnosis.call?)?;
                 *diagnosis = self.deadlock(Some(last_failure));
@@ -193,7 +197,8 @@ impl Evaluator<'_> {
                 (Mistake::ShortSignature, "mishandles a leading zero in the result of")
             }
             UnusualAnswer::ShortPage => (Mistake::IncompleteList, "reads only one page of"),
-            // After `other-slot`, only a crash is a finding.
+            // The verdict must be a crash, because `evaluate` turns all other results of this fault into
+            // hints.
             UnusualAnswer::OtherSlot => (Mistake::Crash, "crashes on further slots from"),
         };
 
@@ -202,7 +207,8 @@ impl Evaluator<'_> {
         Diagnosis { location, ..self.blame_call(mistake, title_prefix, call) }
     }
 
-    /// Diagnoses every result other than a stall, after a fault that failed a call.
+    /// Diagnoses a finding that no more specific method covers: a call has failed, and the program isn't
+    /// stalled.
     fn diagnose(&self, verdict: &Verdict, rule: &str) -> Diagnosis<'_> {
         let culprit = self.culprit(verdict.result);
 
@@ -210,6 +216,7 @@ impl Evaluator<'_> {
             RunResult::Silent if rule == EXTRA_OBJECTS => {
                 self.blame_call(Mistake::Duplicate, "leaves an extra object after a failed", culprit)
             }
+            // For a server, blame the failed call of the incomplete request, if that request is the finding.
             RunResult::Silent | RunResult::Output => match self.incomplete_request() {
                 Some((missing, Some(call))) if missing.rule == rule => {
                     self.blame_call(Mistake::IgnoredError, "mishandles a failed", Some(call))
@@ -221,7 +228,7 @@ impl Evaluator<'_> {
                     self.locate(culprit, |call, depth| Place::for_crash(call, &verdict.crash_stack, depth));
                 Diagnosis { location, ..self.blame_call(Mistake::Crash, "crashes after a failed", culprit) }
             }
-            RunResult::Hang if rule == WAITS => self.deadlock(culprit),
+            RunResult::Hang if rule == WAITING_RULE => self.deadlock(culprit),
             RunResult::Hang => self.endless_retry(),
             RunResult::Storm => {
                 self.blame_call(Mistake::NoBackoff, "has no backoff for", self.loop_head().or(culprit))
@@ -229,9 +236,10 @@ impl Evaluator<'_> {
             RunResult::Damage => self.early_overwrite(culprit),
             RunResult::Stuck => self.half_done(culprit),
             RunResult::Leftover => self.missing_cleanup(culprit),
+            // What remains is a clean error that counts as a finding.
             _ => {
                 let mut diagnosis = self.blame_call(Mistake::NoRetry, "gives up after a failed", culprit);
-                diagnosis.location.append(Loss::id(self.failure.loss));
+                diagnosis.location.append(self.fault_spec.loss_description());
                 diagnosis
             }
         }
@@ -261,11 +269,12 @@ impl Evaluator<'_> {
 
     /// Blames the call whose error was ignored, or else the script that ignored a program's exit code.
     fn ignored_error<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
-        // A program may tolerate some errors, but not an error in an operation whose result it uses.
+        // Prefer a failed call in an operation with a product, such as a signature. A program may tolerate
+        // other errors, but not that one.
         let call = self
             .new_failures()
             .filter(|call| culprit.is_some_and(|culprit| culprit.process == call.process))
-            .find(|call| functions::result_of(functions::operation(&call.function)).is_some())
+            .find(|call| call.operation_product().is_some())
             .or(culprit);
 
         match call {
@@ -278,7 +287,7 @@ impl Evaluator<'_> {
     }
 
     /// Blames a script for ignoring the exit code of the process that made `call`. The process is identified
-    /// by its program and by the work that it does in the baseline.
+    /// by its program, and by the work that it does in the run without a fault.
     fn ignored_exit_code<'a>(&self, call: &'a RecordedCall) -> Diagnosis<'a> {
         let processes = self.run.recording.processes();
         let process_index = processes.iter().take_while(|process| **process != call.process).count();
@@ -305,36 +314,40 @@ impl Evaluator<'_> {
         diagnosis
     }
 
-    /// Blames the last change that took effect up to the fault. Any later call can fail, and all of those
-    /// failures need the same cleanup, so they form one finding.
+    /// Blames the last change of state that took effect up to the fault. All failures after that change need
+    /// the same cleanup, so they form one finding.
     fn half_done<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
         let until_fault = &self.run.recording.calls[..self.fault_index().map_or(0, |index| index + 1)];
-        let change =
-            until_fault.iter().rfind(|call| self.took_effect(call) && functions::changes(&call.function));
+        let change = until_fault
+            .iter()
+            .rfind(|call| self.took_effect(call) && functions::changes_state(&call.function));
         if change.is_none() {
             return self.blame_call(Mistake::NoRollback, "doesn't clean up after a failed", culprit);
         }
 
-        let title_prefix = match self.failure.effect {
+        let title_prefix = match self.fault_spec.effect {
             Effect::LostReply => "overlooks the effect of a failed",
             _ => "leaves its work half done after",
         };
         let mut diagnosis = self.blame_call(Mistake::NoRollback, title_prefix, change);
+        // The suffix separates this ID from that of a failure of the same call.
         diagnosis.location.append(" done");
         Diagnosis { call: culprit, ..diagnosis }
     }
 
-    /// Diagnoses a leftover object. Two special cases get IDs of their own, because teams often accept them:
-    /// a lost reply, which leaves the program no handle to delete, and a cleanup call that fails itself.
+    /// Diagnoses a leftover object. Two special cases get IDs of their own, because teams often accept them.
+    /// One is a lost reply, which leaves the program no handle to delete. The other is a failed deletion.
     fn missing_cleanup<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
-        if self.failure.effect == Effect::LostReply {
+        if self.fault_spec.effect == Effect::LostReply {
             let mut diagnosis = self.half_done(culprit);
             diagnosis.location.append(" lost");
             return diagnosis;
         }
 
-        let deletion =
-            self.since_fault().iter().find(|call| functions::changes(&call.function) && call.is_cleanup());
+        let deletion = self
+            .since_fault()
+            .iter()
+            .find(|call| functions::changes_state(&call.function) && call.is_cleanup());
         if deletion.is_some_and(RecordedCall::has_failed) {
             return self.blame_call(Mistake::NoRollback, "never retries a failed", deletion);
         }
@@ -352,7 +365,7 @@ impl Evaluator<'_> {
             site += key;
         }
 
-        let loss = if verdict.result == RunResult::Lasting { Loss::id(self.failure.loss) } else { "" };
+        let loss = if verdict.result == RunResult::Lasting { self.fault_spec.loss_description() } else { "" };
         let trigger = format!("{rule} {site} {loss} {}", verdict.crash_stack.site(Depth::Inner));
         let caller = culprit.map(RecordedCall::site).unwrap_or_default();
         LegacyId::new(self.plan, verdict.result, &trigger, caller)
@@ -364,7 +377,7 @@ fn hash_id(mistake: Mistake, location_name: &str) -> String {
     digest(&format!("{mistake:?} {location_name}"))
 }
 
-/// Computes [`Cause::key`] from an ID and the lines of its location.
+/// Computes [`Cause::key`] from an ID and the lines of its location. `variant` can refine the key further.
 fn hash_key(id: &str, lines: &Lines, variant: &str) -> String {
     let lines: String = lines.iter().map(|(line, file)| format!("{file}:{};", line.unwrap_or(0))).collect();
     digest(&format!("{id} {lines} {variant}"))

@@ -30,45 +30,47 @@ static EXCEPTION: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(pattern).expect("the pattern is valid")
 });
 
-/// The lines with which Python shows that the preceding exception was caught. Programs often test for an
-/// attribute or an item by catching an exception.
+/// The lines with which Python shows that the preceding exception was caught. Such an exception is ignored,
+/// because programs often test for an attribute or an item by catching one.
 const CAUGHT_MARKERS: [&str; 2] =
     ["During handling of the above exception", "The above exception was the direct cause"];
 /// JavaScript's `fetch` reports network errors as a `TypeError`, although they aren't programming errors.
 const FAILED_FETCH: &str = "TypeError: fetch failed";
 
 impl Evaluator<'_> {
-    /// Detects a programming error whose exception the run printed and the baseline didn't.
-    pub(super) fn programming_error(&self) -> Option<Verdict> {
-        let in_baseline = exceptions(&self.baseline.full_output);
+    /// Detects a programming error whose exception the run printed, and the run without a fault didn't.
+    pub(super) fn detect_programming_error(&self) -> Option<Verdict> {
+        let in_baseline = find_exceptions(&self.baseline.full_output);
         let ended = &self.run.ended;
 
-        // The output of the request command is cut off. If that command can't parse an error response, the
-        // server isn't to blame.
+        // With `--server`, the output of the request command follows the server's, and is ignored. The server
+        // isn't to blame if that command can't parse an error response.
         let outputs = [&ended.stderr, &ended.stdout].map(|text| text.split(REQUEST_HEADING).next());
-        let mut printed = outputs.into_iter().flatten().flat_map(exceptions);
+        let mut printed = outputs.into_iter().flatten().flat_map(find_exceptions);
         let (name, line) = printed.find(|(name, _)| in_baseline.iter().all(|(known, _)| known != name))?;
 
         let message: String = line.trim().chars().take(MAX_MESSAGE_LEN).collect();
         let difference = Difference::new(format!("it printed \"{message}\""), name);
-        Some(Verdict::finding(RunResult::Crash, "", difference))
+        Some(Verdict::finding(RunResult::Crash, difference))
     }
 }
 
-/// Returns the name and the line of each programming error in a program's output.
-fn exceptions(output: &str) -> Vec<(&str, &str)> {
+/// Returns the exception's name and the whole line for each programming error in a program's output.
+fn find_exceptions(output: &str) -> Vec<(&str, &str)> {
     let mut lines = output.lines().filter(|line| !line.trim().is_empty()).peekable();
     let mut found = Vec::new();
     let mut is_in_destructor = false;
 
     while let Some(line) = lines.next() {
-        // Python prints and then ignores exceptions in destructors. They are common if a constructor failed.
+        // Python announces an exception in a destructor with this line. The exception that follows is
+        // skipped, because destructors commonly fail after their constructor has.
         is_in_destructor |= line.contains("Exception ignored ");
         let Some(groups) = EXCEPTION.captures(line) else { continue };
 
         let is_caught =
             lines.peek().is_some_and(|next| CAUGHT_MARKERS.iter().any(|marker| next.starts_with(marker)));
-        if std::mem::take(&mut is_in_destructor) || is_caught || line.contains(FAILED_FETCH) {
+        let was_in_destructor = std::mem::take(&mut is_in_destructor);
+        if was_in_destructor || is_caught || line.contains(FAILED_FETCH) {
             continue;
         }
 
@@ -92,7 +94,7 @@ mod tests {
             "Caused by: java.lang.NullPointerException",
             "app.rb:3:in 'sign': undefined method 'size' for nil (NoMethodError)",
         ] {
-            assert_eq!(exceptions(output).len(), 1, "{output}");
+            assert_eq!(find_exceptions(output).len(), 1, "{output}");
         }
 
         for output in [
@@ -103,7 +105,7 @@ mod tests {
             "Exception ignored in: <function Key.__del__>\nAttributeError: handle",
             "TypeError: fetch failed",
         ] {
-            assert_eq!(exceptions(output), [], "{output}");
+            assert_eq!(find_exceptions(output), [], "{output}");
         }
     }
 }

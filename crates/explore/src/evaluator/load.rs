@@ -1,4 +1,7 @@
 //! The rules for the plans `repeated` and `parallel`, which add load but fail no call.
+//!
+//! `repeated` sends a server many requests in a row, to expose leaks. `parallel` makes requests or threads
+//! overlap, to expose races. Both are compared with the *baseline*, the behavior without a fault or load.
 
 use strongroom_model::Function;
 use strongroom_text::format::pluralize;
@@ -11,22 +14,23 @@ use crate::caller_rules::RuleChecker;
 use crate::recording::{Leak, RecordedCall};
 use crate::{Exit, Expect, Load, RunResult, ServerRun};
 
-/// The name of the rule for sessions or session objects that accumulate with each request.
-const LEAKS: &str = "it leaks";
-/// The name of the rule for a server that fails after some requests, although its calls show no reason.
-const WEARS_OUT: &str = "it wears out";
-/// The name of the rule for a failure that overlapping calls explain.
-const RACES: &str = "it races";
+/// The [`Difference::rule`] for sessions or session objects that accumulate with each request.
+const LEAK_RULE: &str = "it leaks";
+/// The [`Difference::rule`] for a server that fails after some requests, although its calls show no reason.
+const EXHAUSTION_RULE: &str = "it wears out";
+/// The [`Difference::rule`] for a failure that overlapping calls explain.
+const RACE_RULE: &str = "it races";
 
 impl Evaluator<'_> {
     pub(super) fn evaluate_load(&self, load: Load) -> Verdict {
         let mut verdict = match &self.run.server {
-            Some(server) => self.crash().unwrap_or_else(|| self.evaluate_requests(load, server)),
+            Some(server) => self.detect_crash().unwrap_or_else(|| self.evaluate_requests(load, server)),
             None => self.evaluate_threads(),
         };
 
-        // Broken caller rules explain a race, so they become part of its finding instead of separate hints.
-        let broken_rules = RuleChecker::check(&self.run.recording, Some(self.run.fault_line));
+        // Violations of PKCS#11's rules for callers normally become hints. If `parallel` has a finding, they
+        // help to explain it, so they are listed with the finding instead.
+        let broken_rules = RuleChecker::check_with_delays(&self.run.recording, self.run.fault_line);
         if load == Load::Parallel && verdict.rule.is_some() {
             verdict.differences.extend(broken_rules.iter().map(ToString::to_string));
         } else {
@@ -61,9 +65,9 @@ impl Evaluator<'_> {
         }
 
         // Overlapping requests make a pool grow in a few large steps, which looks like a leak. So under
-        // `parallel`, growth only counts if requests also fail and no race explains that.
+        // `parallel`, growth only counts if requests also fail, and if no race explains their failure.
         let failure = self.describe_request_failure(load, server);
-        if let Some(leak) = self.leak()
+        if let Some(leak) = self.find_leak()
             && (load == Load::Repeated || (failure.is_some() && self.race_loser().is_none()))
         {
             return leak_finding(&leak, failure.as_deref());
@@ -87,8 +91,8 @@ impl Evaluator<'_> {
             );
         }
 
-        let difference = Difference::new(failure, WEARS_OUT).uncertain_if(result == RunResult::Error);
-        Verdict::finding(result, "", difference)
+        let difference = Difference::new(failure, EXHAUSTION_RULE).uncertain_if(result == RunResult::Error);
+        Verdict::finding(result, difference)
     }
 
     /// Describes how the server failed. Returns `None` if all requests and `--check` succeeded.
@@ -100,7 +104,7 @@ impl Evaluator<'_> {
                 Load::Parallel => format!("the server ends with {exit} when requests overlap"),
             });
         }
-        if server.failed == 0 {
+        if server.failure_count == 0 {
             return failed_check(self.run.check.as_ref()).map(|difference| difference.text);
         }
 
@@ -113,27 +117,31 @@ impl Evaluator<'_> {
         })
     }
 
-    /// Reports whether the last request timed out. That request never overlaps with another.
+    /// Reports whether the last request timed out. A failed batch of concurrent requests is followed by a
+    /// single request, so the timeout isn't just the effect of the overlap.
     fn request_hangs(&self, server: &ServerRun) -> bool {
         server.exit.is_none() && (self.run.ended.exit.is_stopped() || self.requests_time_out(server))
     }
 
-    fn leak(&self) -> Option<Leak<'_>> {
-        self.run.recording.leak(&self.run.server.as_ref()?.served)
+    fn find_leak(&self) -> Option<Leak<'_>> {
+        self.run.recording.find_leak(&self.run.server.as_ref()?.served)
     }
 
-    /// Returns the first call that another thread interfered with, judging by an error or an empty search
-    /// that the baseline doesn't have. Errors about data don't count, because two request commands can
-    /// overwrite each other's files.
+    /// Returns the first call that lost a race with another thread. The evidence is an error or an empty
+    /// search that the baseline doesn't have.
+    ///
+    /// Errors about the data, such as an invalid signature, don't count. They can come from two concurrent
+    /// request commands that overwrite the same file.
     fn race_loser(&self) -> Option<&RecordedCall> {
         let recording = &self.run.recording;
-        // If requests create token objects, they may also destroy each other's, so a missing object is no
-        // race.
+        // If requests create token objects, one request may legitimately destroy the objects of another. An
+        // invalid handle or an empty search then doesn't prove a race, so both are ignored.
         let objects_are_stable = !self.baseline.requests.creates_token_objects;
 
         let calls = recording.since_ready();
         for (index, call) in calls.iter().enumerate() {
             let is_race = match call.result.as_str() {
+                // This code is normal for concurrent logins. It only matters if the program then gives up.
                 "CKR_USER_ALREADY_LOGGED_IN" => abandons_session(call, &calls[index + 1..]),
                 "CKR_USER_NOT_LOGGED_IN" => true,
                 _ if call.has_invalid_object_handle() => objects_are_stable,
@@ -152,18 +160,18 @@ impl Evaluator<'_> {
         })
     }
 
-    /// Diagnoses a finding under load. Only a leak and a crash under `repeated` get a location in the code,
-    /// because which call loses a race is a matter of chance.
+    /// Diagnoses a finding under load. Only a leak and a crash under `repeated` are located in the code. A
+    /// race isn't, because chance decides which call loses.
     pub(super) fn diagnose_load(&self, load: Load, verdict: &Verdict, rule: &str) -> Diagnosis<'_> {
-        if rule == LEAKS
-            && let Some(Leak { resource, call, .. }) = self.leak()
+        if rule == LEAK_RULE
+            && let Some(Leak { resource, call, .. }) = self.find_leak()
         {
             return self.blame_call(Mistake::Leak, &format!("leaks {}s from", resource.noun()), call);
         }
 
         let mistake = if verdict.result == RunResult::Crash {
             Mistake::Crash
-        } else if load == Load::Parallel && rule != WEARS_OUT {
+        } else if load == Load::Parallel && rule != EXHAUSTION_RULE {
             Mistake::Race
         } else {
             Mistake::Exhaustion
@@ -183,8 +191,8 @@ impl Evaluator<'_> {
 
     /// Returns another thread's `C_Logout`, if that call explains why `loser` lost a race.
     fn interfering_logout(&self, loser: &RecordedCall) -> Option<&RecordedCall> {
-        // A logout also hides private keys, so it explains an empty search (which returns `CKR_OK`) and an
-        // invalid handle, too.
+        // A logout also hides private keys, so it can explain an invalid handle or an empty search, too. A
+        // loser that succeeded is an empty search.
         let fits_logout =
             loser.result == "CKR_USER_NOT_LOGGED_IN" || loser.is_ok() || loser.has_invalid_object_handle();
         if !fits_logout {
@@ -201,7 +209,7 @@ fn leak_finding(leak: &Leak<'_>, failure: Option<&str>) -> Verdict {
     let [first, second, last] = leak.counts;
     let then = failure.map(|failure| format!(", and then {failure}")).unwrap_or_default();
     let reason = format!("it holds {first}, {second} and {last} after each third of its requests{then}");
-    Verdict::finding(RunResult::Leak, "", Difference::new(reason, LEAKS))
+    Verdict::finding(RunResult::Leak, Difference::new(reason, LEAK_RULE))
 }
 
 fn race_finding(result: RunResult, failure: &str, loser: &RecordedCall) -> Verdict {
@@ -210,10 +218,10 @@ fn race_finding(result: RunResult, failure: &str, loser: &RecordedCall) -> Verdi
     } else {
         format!("{} returns {}", loser.function, loser.result)
     };
-    Verdict::finding(result, "", Difference::new(format!("{failure}, and {evidence}"), RACES))
+    Verdict::finding(result, Difference::new(format!("{failure}, and {evidence}"), RACE_RULE))
 }
 
-/// Returns the verdict for requests whose failure may not be the server's mistake.
+/// Returns the verdict for requests whose failure may not be the server's fault.
 fn inconclusive(failure: &str, explanation: &str) -> Verdict {
     let note = format!("A plan with more requests isn't judged: {failure}. {explanation}");
     Verdict { note: Some(note), ..Verdict::harmless(RunResult::NotReached, failure.to_owned()) }

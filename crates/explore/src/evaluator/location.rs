@@ -1,9 +1,12 @@
-//! Names the location of a mistake for its finding ID. The name should survive edits elsewhere in the
-//! program, but must never match a second caller.
+//! Names the location of a mistake, as the input for its finding's ID.
+//!
+//! Users accept a finding by listing its ID. So a name should survive edits elsewhere in the program, but it
+//! must not match a second caller, whose mistake the user hasn't reviewed.
 //!
 //! A call is named by its chain of callers, without the outer functions that all of the program's calls
-//! share, such as `main`. An edit can add callers or change which functions are shared, so a location also
-//! has aliases: the names that it may have had before such an edit.
+//! share, such as `main`. The *baseline*, a run without faults, shows which functions those are. An edit can
+//! add callers or change which functions are shared, so a location also has *aliases*: the names that it may
+//! have had before such an edit.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -18,8 +21,9 @@ use crate::stack::{Depth, MAX_INNER_APPLICATION_FRAMES};
 #[derive(Debug)]
 pub(super) struct Location {
     pub(super) name: String,
+    /// The line numbers, which distinguish locations that have the same name.
     pub(super) lines: Lines,
-    /// The name at [`Depth::Inner`], which earlier versions used.
+    /// The name that earlier versions used. It covers only the innermost frames ([`Depth::Inner`]).
     pub(super) inner_name: String,
     /// The lines at [`Depth::Inner`].
     pub(super) inner_lines: Lines,
@@ -77,6 +81,7 @@ impl Evaluator<'_> {
     ) -> Location {
         let Some(call) = call else { return Location::named(&self.plan.function) };
 
+        // The name depends on the baseline's other calls, so compute their places, too.
         let sites = &self.baseline.sites;
         let [(whole, all_places), (inner, all_inner_places)] = [Depth::Whole, Depth::Inner].map(|depth| {
             let all: Vec<_> = sites.completions(depth).map(|other| place_of(other, depth)).collect();
@@ -109,8 +114,8 @@ impl Evaluator<'_> {
         }
         let common = self.common_callers();
 
-        // An alias must not be the current name of another call, or that call's known ID would accept this
-        // one.
+        // Drop the aliases that are names of other calls. Otherwise a user who accepted a finding at one of
+        // those calls would unknowingly accept this finding, too.
         let other_places = all_places.iter().filter(|other| other.functions != place.functions);
         let mut taken: HashSet<_> = other_places.map(|other| path_name(other, &common)).collect();
         taken.extend(all_inner_places.iter().map(Place::name));
@@ -122,7 +127,7 @@ impl Evaluator<'_> {
 
     /// Returns the outer functions through which the baseline makes all of its calls, the outermost first.
     fn common_callers(&self) -> Vec<String> {
-        // With `--test`, the baseline covers only one test, so it doesn't show which callers are shared.
+        // With `--test`, no function counts as common, because the baseline covers only one test.
         if self.plan.test.is_some() {
             return Vec::new();
         }
@@ -133,19 +138,20 @@ impl Evaluator<'_> {
         let paths = distinct(paths.filter(|path| !path.is_empty()));
         let Some((first, others)) = paths.split_first() else { return Vec::new() };
 
-        // A single path doesn't show where its wrappers end, so only its entry point counts as common.
+        // With a single path, there is nothing to compare with, so only its entry point counts as common.
         let mut common: Vec<_> = first.iter().rev().cloned().collect();
         let length = others.iter().map(|path| common_length(path, &common)).min().unwrap_or(1);
         common.truncate(length);
         common
     }
 
-    /// Returns a suffix such as ` 0 of 2` if the baseline has several places with the same name. The suffix
-    /// includes the total, so adding a call to a function changes the IDs there and the new call inherits
-    /// none.
+    /// Returns a suffix such as ` 0 of 2` if the baseline has several places with the same name.
+    ///
+    /// The suffix includes the total, so adding another such call changes the IDs of all of them. That keeps
+    /// the new call from inheriting an ID that the user has accepted.
     fn ordinal_suffix(&self, place: &Place, all_places: &[Place]) -> String {
-        // With `--test`, each test has its own baseline, so the numbers would depend on which test runs
-        // first.
+        // With `--test`, places aren't numbered. Each test has its own baseline, so the numbers would depend
+        // on which test runs first.
         if self.plan.test.is_some() {
             return String::new();
         }
@@ -162,9 +168,9 @@ impl Evaluator<'_> {
     }
 
     /// Returns a suffix that names the key of an AWS call without a stack, because nothing else distinguishes
-    /// such calls.
+    /// such calls. A mishandled unusual response is one mistake for all keys, so it gets no suffix.
     fn key_suffix(&self, call: &RecordedCall) -> String {
-        if matches!(self.failure.effect, Effect::Answer(_)) || !call.is_identified_by_key() {
+        if matches!(self.fault_spec.effect, Effect::UnusualResponse(_)) || !call.is_identified_by_key() {
             return String::new();
         }
 
@@ -193,7 +199,8 @@ fn path_name(place: &Place, common: &[String]) -> String {
     join_callers(place, &path[..length])
 }
 
-/// Returns the names that a call path would have with fewer outer callers, or without any one wrapper.
+/// Returns the names that a call path would have with fewer outer callers, or with one of its intermediate
+/// functions omitted.
 fn path_aliases(place: &Place) -> Vec<String> {
     let path = &place.functions;
     let mut aliases: Vec<_> = (1..=path.len()).map(|length| join_callers(place, &path[..length])).collect();
@@ -202,8 +209,8 @@ fn path_aliases(place: &Place) -> Vec<String> {
         let rest = [&path[..omitted], &path[omitted + 1..]].concat();
         aliases.extend((omitted + 1..=rest.len()).map(|length| join_callers(place, &rest[..length])));
 
-        // A wrapper among the innermost frames also changes the name at `Depth::Inner`, which can include the
-        // entry point. So that name needs an alias, too.
+        // Omitting one of the innermost functions also changes the name at `Depth::Inner`, so add that name,
+        // in the format of `Place::name`.
         if omitted < MAX_INNER_APPLICATION_FRAMES {
             let inner = &rest[..rest.len().min(MAX_INNER_APPLICATION_FRAMES)];
             aliases.push(format!("{} {}", place.operation, inner.join(";")));
@@ -212,8 +219,8 @@ fn path_aliases(place: &Place) -> Vec<String> {
     aliases
 }
 
-/// Joins an operation and its callers. [`Place::name`] uses a different separator, so that the name of one
-/// caller never equals the inner name of another.
+/// Joins an operation and its callers. The separator differs from that of [`Place::name`], so that the name
+/// of one caller can't be confused with the inner name of another.
 fn join_callers(place: &Place, callers: &[String]) -> String {
     format!("{} {}", place.operation, callers.join("<"))
 }

@@ -1,7 +1,8 @@
-//! Evaluates a run with a fault by comparing it with the baseline.
+//! Evaluates a run with a fault by comparing it with the *baseline*, the command's behavior without faults.
 //!
 //! Evaluation has two steps. First, rules are tried in a fixed order, and the first rule that matches
-//! determines the run's result. Then `cause.rs` attributes a bad result to a mistake in the program.
+//! determines the run's result. Each `detect_` method is one rule. Then `cause.rs` attributes a bad result to
+//! a mistake in the program, which makes the run a *finding*.
 //!
 //! A false alarm costs more trust than a missed bug, so a rule only matches behavior that no correct program
 //! would show.
@@ -31,15 +32,15 @@ use crate::{
     Recording, RunHint, RunResult, Stack,
 };
 
-/// The name of the rule for a command that hangs without making calls.
-const WAITS: &str = "it waits";
-/// The name of the rule for a command that stays active but never finishes.
-const KEEPS_RUNNING: &str = "it goes on";
-/// The name of the rule for a server that doesn't recover.
-const STAYS_DOWN: &str = "the server stays down";
+/// The [`Difference::rule`] for a command that hangs without making calls.
+const WAITING_RULE: &str = "it waits";
+/// The [`Difference::rule`] for a command that stays active but never finishes.
+const ENDLESS_RULE: &str = "it goes on";
+/// The [`Difference::rule`] for a server that doesn't recover.
+const SERVER_DOWN_RULE: &str = "the server stays down";
 
-/// Messages that runtimes and shells print about a crash. They reveal crashes whose signal a test runner or a
-/// script hides.
+/// Messages that runtimes and shells print about a crash. They reveal a crash even if a test runner or a
+/// script hides the signal.
 const CRASH_MESSAGES: [&str; 11] = [
     "Segmentation fault",
     "core dumped",
@@ -72,7 +73,8 @@ pub struct Verdict {
     pub reason: String,
     /// The mistake in the program, if the run is a finding.
     pub cause: Option<Cause>,
-    /// The name of the rule that made the run a finding. [`Evaluator::add_cause`] replaces it with `cause`.
+    /// The name of the rule that made the run a finding. It only links the two steps of the evaluation:
+    /// [`Evaluator::add_cause`] takes it, and sets `cause` instead.
     rule: Option<String>,
     /// Whether the program lost its login and tried to restore it.
     pub(crate) reconnects: bool,
@@ -84,9 +86,9 @@ pub struct Verdict {
     pub differences: Vec<String>,
     /// Behavior that is suspicious, but not a finding.
     pub hint: Option<RunHint>,
-    /// A note for the user that explains why the run couldn't be evaluated.
+    /// A message for the user that explains why the run couldn't be evaluated.
     pub(crate) note: Option<String>,
-    /// PKCS#11's rules for callers that the run broke. They are only checked in runs in which no call fails.
+    /// The violations of PKCS#11's rules for callers. They are only checked for plans that fail no call.
     pub(crate) broken_rules: Vec<BrokenRule>,
     /// The stack of the call whose failure the program mishandled.
     pub stack: Stack,
@@ -94,18 +96,19 @@ pub struct Verdict {
     pub crash_stack: Stack,
 }
 
-/// One run with a fault, and the baseline to compare it with. The files of this module add rules as methods.
+/// One run with a fault, and the baseline to compare it with. The submodules add their rules as methods.
 struct Evaluator<'a> {
     baseline: &'a Baseline,
     plan: &'a Plan,
-    failure: &'static FailureSpec,
+    /// The properties of the failure that the plan injects.
+    fault_spec: &'static FailureSpec,
     run: &'a Observation,
 }
 
 /// Evaluates a run in which `plan` was loaded.
 pub fn evaluate(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Expect) -> Verdict {
-    let evaluator = Evaluator { baseline, plan, failure: plan.failure.spec(), run };
-    if let Some(load) = evaluator.failure.load() {
+    let evaluator = Evaluator { baseline, plan, fault_spec: plan.failure.spec(), run };
+    if let Some(load) = evaluator.fault_spec.load() {
         return evaluator.add_cause(evaluator.evaluate_load(load));
     }
     if !run.fault_fired && evaluator.fault_index().is_none() {
@@ -118,7 +121,7 @@ pub fn evaluate(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Exp
     };
 
     // If the program's behavior may be a design choice, every bad result except a crash becomes a hint.
-    if let CleanError::Choice(hint) = evaluator.failure.clean_error
+    if let CleanError::DesignChoice(hint) = evaluator.fault_spec.clean_error
         && !matches!(
             verdict.result,
             RunResult::Crash | RunResult::Survived | RunResult::Leak | RunResult::NotReached
@@ -128,8 +131,9 @@ pub fn evaluate(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Exp
         return Verdict { hint, ..Verdict::harmless(verdict.result, verdict.reason) };
     }
 
+    // Without a finding, the run only counts as a pass if the fault's effect could be observed.
     if verdict.rule.is_none()
-        && let Some(unobserved) = evaluator.unobserved()
+        && let Some(unobserved) = evaluator.detect_unobserved_effect()
     {
         return unobserved;
     }
@@ -138,8 +142,9 @@ pub fn evaluate(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Exp
     Verdict { hint, reconnects: evaluator.tries_to_reconnect(), ..evaluator.add_cause(verdict) }
 }
 
-/// Reports whether a replayed plan hit a different caller than intended, although the intended caller still
-/// makes the call. Plans select calls by number, so editing the program can shift a plan to another call.
+/// Reports whether a replayed plan's fault missed the caller that it was created for, although that caller
+/// still makes the call. Plans select calls by number, so editing the program can shift a plan to another
+/// call.
 pub fn has_missed_caller(plan: &Plan, run: &Observation, baseline: &Recording) -> bool {
     let Some(caller) = plan.caller.as_ref().map(Frame::stable_name) else { return false };
     let is_intended =
@@ -169,8 +174,12 @@ impl Verdict {
         }
     }
 
+    fn finding(result: RunResult, difference: Difference) -> Self {
+        Self::finding_with_prefix(result, "", difference)
+    }
+
     /// Returns a finding whose reason is `prefix` followed by the text of the difference.
-    fn finding(result: RunResult, prefix: &str, difference: Difference) -> Self {
+    fn finding_with_prefix(result: RunResult, prefix: &str, difference: Difference) -> Self {
         let reason = format!("{prefix}{}", difference.text);
         Self {
             rule: Some(difference.rule),
@@ -182,16 +191,16 @@ impl Verdict {
     /// Returns a finding that is based on the first difference, or `None` if there are no differences.
     fn from_differences(result: RunResult, prefix: &str, differences: Vec<Difference>) -> Option<Self> {
         let mut differences = differences.into_iter();
-        let finding = Self::finding(result, prefix, differences.next()?);
+        let finding = Self::finding_with_prefix(result, prefix, differences.next()?);
         Some(Self { differences: differences.map(|difference| difference.text).collect(), ..finding })
     }
 
-    /// Ranks the run among the runs of its finding. The run with the highest severity becomes the example.
+    /// Ranks the run among the runs that have the same cause and result. Reports show the run with the
+    /// highest severity as the finding's example.
     pub fn severity(&self) -> usize {
         match self.result {
             RunResult::Output => self.differences.len(),
-            // A run with a recurring return code is the better example, because the code explains the
-            // finding.
+            // A recurring return code explains the finding, so a run that has one is the better example.
             RunResult::Lasting => self.has_recurring_code.into(),
             _ => 0,
         }
@@ -211,8 +220,8 @@ impl Verdict {
             return true;
         }
 
-        // The ID can change when the program is rebuilt or Strongroom is upgraded, so the symptoms count,
-        // too.
+        // The ID can change when the program is rebuilt or Strongroom is upgraded, so also accept a run with
+        // the same result, title and crash location. A saved report may have no headline to compare.
         let crashed_in = self.crash_stack.caller().map(Frame::stable_name);
         self.result == finding.result
             && (finding.headline.is_empty() || finding.headline.starts_with(&cause.title))
@@ -223,62 +232,64 @@ impl Verdict {
 impl Evaluator<'_> {
     /// Applies the rules for a command in order. The first rule that matches decides.
     fn evaluate_command(&self, expect: Expect) -> Verdict {
-        // A script hangs if it waits for a server that has crashed. The crash is the real finding then.
+        // A crash takes precedence over a hang, because a script hangs if it waits for a crashed server.
         if self.crashed_process().is_none()
-            && let Some(hang) = self.hang()
+            && let Some(hang) = self.detect_hang()
         {
             return hang;
         }
 
-        self.crash()
-            .or_else(|| self.silent_failure())
-            .or_else(|| self.wrong_output())
-            .or_else(|| self.keeps_failing())
-            .or_else(|| self.retry_storm())
-            .or_else(|| self.stuck())
-            .or_else(|| self.leftover())
-            .or_else(|| self.never_works_again())
-            .or_else(|| self.damage())
-            // An exception is checked last, because the other rules describe the harm that it caused.
-            .or_else(|| self.programming_error())
+        self.detect_crash()
+            .or_else(|| self.detect_silent_failure())
+            .or_else(|| self.detect_wrong_output())
+            .or_else(|| self.detect_lasting_failure())
+            .or_else(|| self.detect_retry_storm())
+            .or_else(|| self.detect_stuck_state())
+            .or_else(|| self.detect_leftover())
+            .or_else(|| self.detect_lost_product())
+            .or_else(|| self.detect_damage())
+            // Exceptions are checked last, because the other rules can describe the harm that one caused.
+            .or_else(|| self.detect_programming_error())
             .unwrap_or_else(|| self.default_verdict(expect))
     }
 
     /// Returns the first crash, if the run has more crashes than the baseline.
     fn crashed_process(&self) -> Option<&Crash> {
-        if self.run.crashes.len() <= self.baseline.crashes {
+        if self.run.crashes.len() <= self.baseline.crash_count {
             return None;
         }
         self.run.crashes.first()
     }
 
     /// Detects a command that had to be killed at a limit.
-    fn hang(&self) -> Option<Verdict> {
+    fn detect_hang(&self) -> Option<Verdict> {
         let Exit::Stopped(limit) = self.run.ended.exit else { return None };
 
         let (text, rule) = match (limit, self.run.recording.calls.last()) {
-            (Limit::Output | Limit::Files, _) => ("its output keeps growing".to_owned(), KEEPS_RUNNING),
+            (Limit::Output | Limit::Files, _) => ("its output keeps growing".to_owned(), ENDLESS_RULE),
             (Limit::Time, Some(last)) if self.backs_off() => (
                 format!(
                     "it retries {} with backoff, so it may give up within a larger --timeout",
                     last.function
                 ),
-                KEEPS_RUNNING,
+                ENDLESS_RULE,
             ),
             (_, Some(last)) if limit == Limit::Calls || self.keeps_calling() => (
                 format!("it keeps making calls, the last is {} ({})", last.function, last.result),
-                KEEPS_RUNNING,
+                ENDLESS_RULE,
             ),
-            (_, Some(last)) => (format!("its last call is {} ({})", last.function, last.result), WAITS),
-            (_, None) => ("its first call never returned".to_owned(), WAITS),
+            (_, Some(last)) => {
+                (format!("its last call is {} ({})", last.function, last.result), WAITING_RULE)
+            }
+            (_, None) => ("its first call never returned".to_owned(), WAITING_RULE),
         };
 
         let prefix = format!("no end after {}; ", human_duration(self.run.ended.seconds));
-        Some(Verdict::finding(RunResult::Hang, &prefix, Difference::new(text, rule)))
+        Some(Verdict::finding_with_prefix(RunResult::Hang, &prefix, Difference::new(text, rule)))
     }
 
     /// Detects a crash from the exit status, from a saved crash stack, or from a message in the output.
-    fn crash(&self) -> Option<Verdict> {
+    fn detect_crash(&self) -> Option<Verdict> {
         let exit = match &self.run.server {
             Some(server) => server.exit,
             None => Some(self.run.ended.exit),
@@ -286,6 +297,7 @@ impl Evaluator<'_> {
         let crashed_process = self.crashed_process();
 
         let difference = if let Some(signal) = exit.and_then(Exit::crash) {
+            // The signal is both the text and the name of the rule.
             Difference::new(signal.to_string(), signal.to_string())
         } else if let Some(crash) = crashed_process {
             let signal = Exit::Signal(crash.signal);
@@ -297,7 +309,7 @@ impl Evaluator<'_> {
         };
 
         let crash_stack = crashed_process.map(|crash| crash.stack.clone()).unwrap_or_default();
-        Some(Verdict { crash_stack, ..Verdict::finding(RunResult::Crash, "", difference) })
+        Some(Verdict { crash_stack, ..Verdict::finding(RunResult::Crash, difference) })
     }
 
     /// Returns a crash message that the run printed and the baseline didn't.
@@ -309,19 +321,20 @@ impl Evaluator<'_> {
         })
     }
 
-    /// Detects a command that reports success although its results, objects or files are wrong.
-    fn silent_failure(&self) -> Option<Verdict> {
+    /// Detects a command that reports success although it's missing a product of the HSM (such as a
+    /// signature), or although its objects or files are wrong.
+    fn detect_silent_failure(&self) -> Option<Verdict> {
         if !self.run.ended.is_success() {
             return None;
         }
 
-        let mut differences = self.missing_results();
+        let mut differences = self.missing_products();
         differences.extend(self.baseline.state.missing(&self.run.state));
         differences.extend(self.extra_objects());
         differences.extend(failed_check(self.run.check.as_ref()));
         differences.extend(self.baseline.state.changed_files(&self.run.state, self.strictness()));
         if let Some(failed) = self.run.failed_tests
-            && failed > self.baseline.failed_tests
+            && failed > self.baseline.failed_test_count
         {
             differences.push(Difference::new(format!("{failed} of its tests failed"), "tests fail"));
         }
@@ -330,14 +343,15 @@ impl Evaluator<'_> {
     }
 
     /// Detects a command that reports success although lines of its output are missing or changed.
-    fn wrong_output(&self) -> Option<Verdict> {
+    fn detect_wrong_output(&self) -> Option<Verdict> {
         let runs_tests = self.baseline.is_suite || self.plan.test.is_some();
         if runs_tests || !self.run.ended.is_success() {
             return None;
         }
 
-        // After a lost reply, a correct program finds its new key and may print that the key already exists.
-        if self.failure.effect == Effect::LostReply {
+        // Output isn't compared after a lost reply, because a correct program then finds its new key and may
+        // print that the key already exists.
+        if self.fault_spec.effect == Effect::LostReply {
             return None;
         }
 
@@ -346,7 +360,7 @@ impl Evaluator<'_> {
     }
 
     /// Chooses how to compare text. If the command got everything from the HSM that it gets in the baseline,
-    /// changed text probably only mentions a retry.
+    /// the comparison is tolerant, because changed text probably only mentions a retry.
     fn strictness(&self) -> Strictness {
         if self.has_done_all_work() { Strictness::Tolerant } else { Strictness::Exact }
     }
@@ -362,13 +376,14 @@ impl Evaluator<'_> {
             return self.clean_error(format!("{}{tests}", self.run.ended.exit), expect);
         }
 
-        let leaked = self.run.recording.open_sessions().saturating_sub(self.baseline.open_sessions);
+        let leaked = self.run.recording.open_session_count().saturating_sub(self.baseline.open_session_count);
         if leaked > 0 {
             let reason = format!("{leaked} more sessions than usual are open at the end");
             return Verdict::harmless(RunResult::Leak, reason);
         }
 
-        // Any extra object at this point is one that the program couldn't avoid, so it's only worth a hint.
+        // `detect_silent_failure` has ruled out the extra objects that the program could have avoided. Any
+        // other extra object is only worth a hint.
         let hint = self.baseline.state.extra_objects(&self.run.state, |_| true).map(|extra| {
             let advice = duplicate_advice(&self.plan.function);
             RunHint::new("duplicate", format!("A retry creates {} too many. {advice}", extra.text))
@@ -381,8 +396,9 @@ impl Evaluator<'_> {
     fn clean_error(&self, reason: String, expect: Expect) -> Verdict {
         let mut verdict = Verdict::harmless(RunResult::Error, reason);
 
-        let objection = match (self.failure.clean_error, expect) {
-            (CleanError::Excused | CleanError::Choice(_), _) | (CleanError::Allowed, Expect::Clean) => {
+        let objection = match (self.fault_spec.clean_error, expect) {
+            (CleanError::Unavoidable | CleanError::DesignChoice(_), _)
+            | (CleanError::Allowed, Expect::Clean) => {
                 return verdict;
             }
             (CleanError::Suspicious(hint), Expect::Clean) => {
@@ -393,6 +409,7 @@ impl Evaluator<'_> {
             (_, Expect::Success) => ", but --expect success requires 0",
         };
 
+        // Setting the rule turns the verdict into a finding.
         verdict.reason += objection;
         Verdict { rule: Some(self.plan.failure.to_string()), ..verdict }
     }

@@ -1,24 +1,26 @@
-//! The rules for a server (`--server`). Its requests show whether it recovers from a fault, and each
-//! successful request must produce the same results as in the baseline.
+//! The rules for a server (`--server`), which are based on the requests that it receives during a run.
+//!
+//! The server must serve requests again after the fault has ended. Each successful request must also obtain
+//! the same *products* from the HSM, such as signatures, as in the *baseline*, the runs without a fault.
 
 use std::ops::Range;
 
 use strongroom_text::format::{human_duration, pluralize};
 
 use super::calls::STORM_MARGIN;
-use super::{Evaluator, Expect, STAYS_DOWN, Verdict, failed_check};
+use super::{Evaluator, Expect, SERVER_DOWN_RULE, Verdict, failed_check};
 use crate::baseline::Difference;
 use crate::recording::RecordedCall;
-use crate::{Effect, Recovery, RunHint, RunResult, ServerRun, functions};
+use crate::{Effect, Recovery, RunHint, RunResult, ServerRun};
 
 impl Evaluator<'_> {
     pub(super) fn evaluate_server(&self, server: &ServerRun, expect: Expect) -> Verdict {
         let finding = self
-            .crash()
-            .or_else(|| self.stays_down(server))
-            .or_else(|| self.silent_request_failure())
-            .or_else(|| self.server_retry_storm(server))
-            .or_else(|| self.programming_error());
+            .detect_crash()
+            .or_else(|| self.detect_server_down(server))
+            .or_else(|| self.detect_silent_request_failure())
+            .or_else(|| self.detect_server_retry_storm(server))
+            .or_else(|| self.detect_programming_error());
         if let Some(finding) = finding {
             return finding;
         }
@@ -32,12 +34,12 @@ impl Evaluator<'_> {
             let Some(recovery) = server.recovery else {
                 return Verdict::harmless(RunResult::NotReached, "no request followed the fault".to_owned());
             };
-            if server.failed == 0 {
+            if server.failure_count == 0 {
                 let hint = self.server_hint(server);
                 return Verdict { hint, ..Verdict::harmless(RunResult::Survived, String::new()) };
             }
 
-            let requests = pluralize(server.failed, "request");
+            let requests = pluralize(server.failure_count, "request");
             format!("{requests} failed, and it worked again after {}", human_duration(recovery.seconds))
         };
 
@@ -60,33 +62,34 @@ impl Evaluator<'_> {
     }
 
     /// Detects a server that keeps running, but doesn't serve requests again after the fault has ended.
-    fn stays_down(&self, server: &ServerRun) -> Option<Verdict> {
+    fn detect_server_down(&self, server: &ServerRun) -> Option<Verdict> {
+        // A request that exceeded a size limit never finished, so it shows a retry storm or a hang.
         let exit = self.run.ended.exit;
         if exit.exceeded_size_limit() {
-            return self.server_retry_storm(server).or_else(|| self.hang());
+            return self.detect_server_retry_storm(server).or_else(|| self.detect_hang());
         }
 
-        let Recovery { works, seconds, requests, failed } = server.recovery?;
+        let Recovery { works, seconds, request_count, failure_count } = server.recovery?;
         if works || server.exit.is_some() {
             return None;
         }
 
         let (result, symptom) = if exit.is_stopped() {
             (RunResult::Hang, "requests get no answer".to_owned())
-        } else if failed < requests {
-            (RunResult::Lasting, format!("{failed} of {requests} requests fail"))
+        } else if failure_count < request_count {
+            (RunResult::Lasting, format!("{failure_count} of {request_count} requests fail"))
         } else {
-            (RunResult::Lasting, format!("all {requests} requests fail"))
+            (RunResult::Lasting, format!("all {request_count} requests fail"))
         };
 
         let text = format!("{symptom} for {}", human_duration(seconds));
-        let difference = Difference::new(text, STAYS_DOWN).uncertain_if(failed < requests);
+        let difference = Difference::new(text, SERVER_DOWN_RULE).uncertain_if(failure_count < request_count);
         let service = if self.plan.is_aws() { "AWS" } else { "the HSM" };
-        Some(Verdict::finding(result, &format!("{service} works again, but "), difference))
+        Some(Verdict::finding_with_prefix(result, &format!("{service} works again, but "), difference))
     }
 
-    /// Detects a request that reports success although its results or the token's objects are wrong.
-    fn silent_request_failure(&self) -> Option<Verdict> {
+    /// Detects a request that reports success although a product is missing or the token's objects are wrong.
+    fn detect_silent_request_failure(&self) -> Option<Verdict> {
         let mut differences = Vec::from_iter(failed_check(self.run.check.as_ref()));
 
         // The run has a different number of requests than the baseline, so objects can only be compared if
@@ -100,27 +103,25 @@ impl Evaluator<'_> {
         Verdict::from_differences(RunResult::Silent, "a request succeeded, but ", differences)
     }
 
-    /// Finds a request that succeeded without a result that every request of the baseline produces. Also
-    /// returns the failed call that is responsible. A later request doesn't count as a retry.
+    /// Finds a request that succeeded without a product that every request of the baseline obtains. Also
+    /// returns the failed call that is responsible, if there is one.
     pub(super) fn incomplete_request(&self) -> Option<(Difference, Option<&RecordedCall>)> {
         let fault_offset = self.since_fault().first()?.offset;
         let server = self.run.server.as_ref()?;
-        let needed_results = self.baseline.requests.needed_results();
+        let needed_products = self.baseline.requests.needed_products();
 
         for request in server.served.iter().filter(|request| request.end > fault_offset) {
             let since_fault = self.foreground_calls(request.start.max(fault_offset)..request.end);
             let failed: Vec<_> = since_fault.filter(|call| call.has_failed()).collect();
-            // If no call failed, the server may simply finish the work after responding, so later calls
-            // count.
+            // If a call failed, the request itself must make up for it. Otherwise the server may simply
+            // finish its work after responding, so all later calls count, too.
             let end = if failed.is_empty() { u64::MAX } else { request.end };
 
-            for (&result, &needed) in &needed_results {
+            for (&product, &needed) in &needed_products {
                 let calls = self.foreground_calls(request.start..end);
-                let Some(difference) = self.missing_result(result, needed, calls) else { continue };
+                let Some(difference) = self.missing_product(product, needed, calls) else { continue };
 
-                let failed_step = failed
-                    .iter()
-                    .find(|call| functions::result_of(functions::operation(&call.function)) == Some(result));
+                let failed_step = failed.iter().find(|call| call.operation_product() == Some(product));
                 let call = failed_step.or(failed.first()).copied();
                 return Some((difference.uncertain_if(failed.is_empty()), call));
             }
@@ -128,7 +129,8 @@ impl Evaluator<'_> {
         None
     }
 
-    /// Returns the calls in a byte range of the recording, without the server's background calls.
+    /// Returns the calls in a byte range of the recording, except those that the server also makes while
+    /// idle.
     fn foreground_calls(&self, bytes: Range<u64>) -> impl Iterator<Item = &RecordedCall> {
         self.run.recording.during(&bytes).iter().filter(|call| !self.baseline.requests.is_background(call))
     }
@@ -138,14 +140,14 @@ impl Evaluator<'_> {
         let Some(expected) = self.baseline.requests.steady_sessions() else { return false };
         let Some(last_requests) = server.served.last_chunk::<3>() else { return false };
 
-        self.run.recording.sessions_after(last_requests).iter().all(|open| *open > expected)
+        self.run.recording.session_counts_after(last_requests).iter().all(|open| *open > expected)
     }
 
     /// Detects a server with far more failed calls than its requests can explain.
-    fn server_retry_storm(&self, server: &ServerRun) -> Option<Verdict> {
-        let mut max_failures = server.requests * self.storm_threshold();
+    fn detect_server_retry_storm(&self, server: &ServerRun) -> Option<Verdict> {
+        let mut max_failures = server.request_count * self.storm_threshold();
         // A server may poll an unreachable HSM in the background, so it gets an allowance for each second.
-        if self.failure.effect == Effect::Unreachable {
+        if self.fault_spec.effect == Effect::Unreachable {
             max_failures += STORM_MARGIN * self.run.ended.seconds.ceil() as usize;
         }
 
@@ -154,7 +156,7 @@ impl Evaluator<'_> {
             return None;
         }
 
-        let text = format!("{failed} failed calls for {}", pluralize(server.requests, "request"));
-        Some(Verdict::finding(RunResult::Storm, "", Difference::new(text, "too many calls")))
+        let text = format!("{failed} failed calls for {}", pluralize(server.request_count, "request"));
+        Some(Verdict::finding(RunResult::Storm, Difference::new(text, "too many calls")))
     }
 }

@@ -1,4 +1,4 @@
-//! Diagnoses a stall: a program that keeps failing after the fault has ended.
+//! Diagnoses a *stall*: a program that keeps failing after the fault has ended.
 //!
 //! The mistake is missing recovery code, so the state in which the program is stuck identifies the mistake
 //! better than the call that the fault happened to hit.
@@ -14,17 +14,19 @@ use crate::catalog::Loss;
 use crate::recording::RecordedCall;
 use crate::{FailedRequest, RunResult, ServerRun};
 
-/// A request is assumed to have hit its own timeout if it fails after three times the baseline's duration
-/// plus this many seconds.
+/// A failed request is assumed to have hit its own timeout if it took this many times as long as a request
+/// without a fault, plus [`TIMEOUT_MARGIN_SECONDS`].
+const TIMEOUT_FACTOR: f64 = 3.0;
 const TIMEOUT_MARGIN_SECONDS: f64 = 0.8;
-/// The maximum number of a command's failed calls that are checked for whether they recur.
+/// The maximum number of failed calls that are searched for a recurring one, to avoid quadratic time.
 const MAX_CANDIDATES: usize = 50;
 
 /// How a program behaves after the fault has ended.
 pub(super) struct Stall<'a> {
     /// The first call that keeps failing with the same return code.
-    pub(super) failure: Option<&'a RecordedCall>,
-    /// Whether the program still makes calls. For a server, each of its latest failed requests must.
+    pub(super) recurring_failure: Option<&'a RecordedCall>,
+    /// Whether the program still makes calls. For a server, this means during each of its latest failed
+    /// requests.
     makes_calls: bool,
 }
 
@@ -36,24 +38,26 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Looks for a failure after the injected one that recurs in the second half of all failures.
+    /// Looks for a failed call after the injected one whose error recurs in the second half of all failed
+    /// calls.
     fn command_stall(&self) -> Stall<'_> {
         let failures: Vec<_> = self.new_failures().skip(1).collect();
         let second_half = &failures[failures.len() / 2..];
 
         let mut candidates = failures.iter().copied().take(MAX_CANDIDATES);
-        let failure = candidates.find(|call| second_half.iter().any(|later| is_same_failure(call, later)));
-        Stall { failure, makes_calls: true }
+        let recurring_failure =
+            candidates.find(|call| second_half.iter().any(|later| is_same_failure(call, later)));
+        Stall { recurring_failure, makes_calls: true }
     }
 
     /// Looks for a failure that occurs in each of the failed `requests`. One request isn't enough, because a
     /// timer or another thread can add unrelated calls to it.
     fn server_stall<'a>(&'a self, requests: &'a [FailedRequest]) -> Stall<'a> {
         let Some(last_request) = requests.last() else {
-            return Stall { failure: None, makes_calls: false };
+            return Stall { recurring_failure: None, makes_calls: false };
         };
 
-        let failure = self.failures_during(last_request).find(|call| {
+        let recurring_failure = self.failures_during(last_request).find(|call| {
             requests
                 .iter()
                 .all(|request| self.failures_during(request).any(|other| is_same_failure(call, other)))
@@ -61,7 +65,7 @@ impl Evaluator<'_> {
         let makes_calls = requests
             .iter()
             .all(|request| self.since_fault().iter().any(|call| request.calls.contains(&call.offset)));
-        Stall { failure, makes_calls }
+        Stall { recurring_failure, makes_calls }
     }
 
     fn failures_during<'a>(&'a self, request: &'a FailedRequest) -> impl Iterator<Item = &'a RecordedCall> {
@@ -82,8 +86,9 @@ impl Evaluator<'_> {
             verdict.result = RunResult::Hang;
             (self.diagnose_server_hang(server), format!("{hang}{last_call}"))
         } else {
+            // The verdict of a server that stays down is uncertain if some of its requests still succeed.
             let requests = if verdict.is_uncertain { "some requests" } else { "every request" };
-            let evidence = match stall.failure {
+            let evidence = match stall.recurring_failure {
                 Some(call) => format!("{} returns {} for {requests}", call.function, call.result),
                 None if stall.makes_calls => format!("its calls succeed, but requests fail{last_call}"),
                 None => format!("requests fail, and it makes no more calls for them{last_call}"),
@@ -101,6 +106,7 @@ impl Evaluator<'_> {
     fn describe_server_hang(&self, server: &ServerRun, stall: &Stall<'_>) -> Option<&'static str> {
         let baseline = self.baseline.server.as_ref()?;
 
+        // If the server binds its port without a fault, but hasn't in this run, it's stuck in its startup.
         let never_listened = baseline.is_listening && !server.is_listening && server.ready_after.is_none();
         if never_listened && !stall.makes_calls {
             return Some("the server never got ready");
@@ -111,8 +117,8 @@ impl Evaluator<'_> {
         None
     }
 
-    /// Distinguishes an endless retry loop from a deadlock, by the failed calls since the last failed
-    /// request.
+    /// Distinguishes an endless retry loop from a deadlock. In a retry loop, calls have kept failing since
+    /// the last request started.
     fn diagnose_server_hang(&self, server: &ServerRun) -> Diagnosis<'_> {
         let request_start = server.latest_failures.last().map_or(u64::MAX, |request| request.calls.start);
         let failures = self.new_failures().filter(|call| call.offset >= request_start).count();
@@ -127,18 +133,21 @@ impl Evaluator<'_> {
     pub(super) fn requests_time_out(&self, server: &ServerRun) -> bool {
         let Some(baseline) = &self.baseline.server else { return false };
         let fastest = server.latest_failures.iter().map(|request| request.seconds).reduce(f64::min);
-        fastest.is_some_and(|seconds| seconds > 3.0 * baseline.request_seconds + TIMEOUT_MARGIN_SECONDS)
+        fastest.is_some_and(|seconds| {
+            seconds > TIMEOUT_FACTOR * baseline.request_seconds + TIMEOUT_MARGIN_SECONDS
+        })
     }
 
     /// Determines which recovery step is missing from the program.
     fn missing_recovery<'a>(&'a self, stall: &Stall<'a>) -> Diagnosis<'a> {
         let first_failure = self.new_failures().next().or(self.since_fault().first());
-        if stall.failure.is_some_and(|call| call.result == "CKR_OPERATION_ACTIVE") {
+        if stall.recurring_failure.is_some_and(|call| call.result == "CKR_OPERATION_ACTIVE") {
             let title_prefix = "leaves the operation active after a failed";
             return self.blame_call(Mistake::ActiveOperation, title_prefix, first_failure);
         }
 
         let (mistake, title, mut location) = match self.missing_reconnect_step(stall) {
+            // The location is empty, because a program has this mistake only once, whichever call fails.
             Some(C_Login) => {
                 let title =
                     if self.has_new_session() { "reconnects without C_Login" } else { "never reconnects" };
@@ -155,11 +164,12 @@ impl Evaluator<'_> {
             }
         };
 
-        // A script can run several programs that have the same mistake, and each needs its own finding.
+        // A script can run several programs with the same mistake. Add the program's name, so that each
+        // program gets its own finding.
         if self.run.server.is_none() {
             location.append(&first_failure.map(RecordedCall::program_name).unwrap_or_default());
         }
-        Diagnosis { mistake, title, location, call: stall.failure.or(first_failure) }
+        Diagnosis { mistake, title, location, call: stall.recurring_failure.or(first_failure) }
     }
 
     /// Returns the mistake and its title for a stall that no missing reconnect step explains.
@@ -167,7 +177,7 @@ impl Evaluator<'_> {
         if self.plan.at_start {
             (Mistake::FailedStart, "starts without its key")
         } else if self.tries_to_reconnect()
-            && stall.failure.is_some_and(RecordedCall::has_invalid_object_handle)
+            && stall.recurring_failure.is_some_and(RecordedCall::has_invalid_object_handle)
         {
             (Mistake::StaleState, "keeps an old handle after reconnecting")
         } else {
@@ -177,7 +187,7 @@ impl Evaluator<'_> {
 
     /// Identifies a stall by the call and the return code that keep recurring.
     fn stuck_state_location(&self, stall: &Stall<'_>) -> Location {
-        match stall.failure {
+        match stall.recurring_failure {
             Some(call) => {
                 let mut location = self.locate(Some(call), Place::for_call).without_lines();
                 location.append(&format!(" {}", call.result));
@@ -188,20 +198,22 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Returns the function that the program needs to call after losing its login, but never calls.
+    /// Returns the function that the program must call after losing its login, but doesn't. Returns `C_Login`
+    /// if the program makes no attempt to reconnect.
     fn missing_reconnect_step(&self, stall: &Stall<'_>) -> Option<Function> {
-        // A program that stops calling, or gives up while the token is still removed, would stay down after
-        // any outage. A missing reconnect step isn't its problem.
-        if !self.failure.ends_login() || !stall.makes_calls || self.gave_up_too_early() {
+        // Blame no step if the program stops calling, or gives up while the token is still removed. Such a
+        // program would stay down after any outage, even one that keeps its login.
+        if !self.fault_spec.ends_login() || !stall.makes_calls || self.gave_up_too_early() {
             return None;
         }
         if !self.tries_to_reconnect() {
             return Some(C_Login);
         }
 
-        let step = match self.failure.loss {
+        let step = match self.fault_spec.loss {
             Some(Loss::Connection) => C_Initialize,
             Some(Loss::Login) => C_Login,
+            // The program lost its sessions, so it needs a new session first, and then a login.
             _ if self.attempts_step(C_OpenSession) => C_Login,
             _ => C_OpenSession,
         };
@@ -210,7 +222,7 @@ impl Evaluator<'_> {
 
     /// Reports whether the program lost its login, and then logged in or initialized the module again.
     pub(super) fn tries_to_reconnect(&self) -> bool {
-        self.failure.ends_login() && (self.attempts_step(C_Login) || self.attempts_step(C_Initialize))
+        self.fault_spec.ends_login() && (self.attempts_step(C_Login) || self.attempts_step(C_Initialize))
     }
 
     fn has_new_session(&self) -> bool {
@@ -223,8 +235,8 @@ impl Evaluator<'_> {
         last_attempt.is_some_and(|call| call.result == "CKR_TOKEN_NOT_PRESENT")
     }
 
-    /// Reports whether the process that the fault hit attempts a reconnect step afterward. Other processes
-    /// don't count, because every new process takes these steps. `C_LoginUser` counts as `C_Login`.
+    /// Reports whether the process that the fault hit calls `step` afterward. Other processes don't count,
+    /// because every new process takes these steps. `C_LoginUser` counts as `C_Login`.
     fn attempts_step(&self, step: Function) -> bool {
         let calls = self.since_fault();
         calls

@@ -4,9 +4,9 @@ use super::{Evaluator, Verdict};
 use crate::{Effect, RunResult};
 
 impl Evaluator<'_> {
-    /// Returns the verdict `not-reached`, with a note for the user, if the absence of a finding proves
-    /// nothing.
-    pub(super) fn unobserved(&self) -> Option<Verdict> {
+    /// Detects a run whose lack of a finding proves nothing. Its verdict is `not-reached`, with a note that
+    /// tells the user what to change.
+    pub(super) fn detect_unobserved_effect(&self) -> Option<Verdict> {
         let (reason, note) = if self.has_hit_unrecorded_call() {
             (
                 "the fault hit a call that isn't in the recording",
@@ -28,27 +28,30 @@ impl Evaluator<'_> {
     }
 
     fn has_hit_unrecorded_call(&self) -> bool {
-        // A call is only recorded when it returns, so a slow call is missing if the program gave up on it.
-        self.fault_index().is_none() && !matches!(self.failure.effect, Effect::Delay(_) | Effect::Block)
+        // Calls are recorded when they return. So after a delay or a hang, a missing call is no sign of an
+        // unrecorded process: the program may just have given up on the call.
+        self.fault_index().is_none() && !matches!(self.fault_spec.effect, Effect::Delay(_) | Effect::Block)
     }
 
     /// Reports whether the fault hit one worker process of a server, and other workers did all later work.
     /// It's then unknown whether the affected worker recovers.
     fn has_untested_worker(&self) -> bool {
         let calls = self.since_fault();
-        let Some(fault) = calls.first() else { return false };
-        if self.plan.at_start
-            || !fault.has_failed()
-            || fault.is_cleanup()
-            || !self.run.recording.running_processes.contains(&fault.process)
-        {
+        let Some(hit) = calls.first() else { return false };
+
+        // Recovery is only in question if a request's call failed, in a process that is still running.
+        let needs_recovery = !self.plan.at_start
+            && hit.has_failed()
+            && !hit.is_cleanup()
+            && self.run.recording.running_processes.contains(&hit.process);
+        if !needs_recovery {
             return false;
         }
 
         let mut later_work = calls
             .iter()
-            .filter(|call| call.is_ok() && (call.function == fault.function || call.produces().is_some()))
+            .filter(|call| call.is_ok() && (call.function == hit.function || call.product().is_some()))
             .peekable();
-        later_work.peek().is_some() && later_work.all(|call| call.process != fault.process)
+        later_work.peek().is_some() && later_work.all(|call| call.process != hit.process)
     }
 }

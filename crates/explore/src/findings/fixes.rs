@@ -8,6 +8,8 @@ const GUIDE_PATH: &str = "docs/guides/surviving-hsm-failures.md";
 const GUIDE_TEXT: &str = include_str!("../../../../docs/guides/surviving-hsm-failures.md");
 
 /// Returns two sentences on how to fix a mistake, and a link to the matching section of the manual.
+///
+/// The advice depends on the mistake and on the failure that exposed it. The first matching arm wins.
 #[expect(clippy::too_many_lines, reason = "a flat table of messages")]
 pub(crate) fn suggested_fix(mistake: Mistake, plan: &Plan) -> (&'static str, String) {
     let failure = plan.failure.spec();
@@ -33,7 +35,7 @@ pub(crate) fn suggested_fix(mistake: Mistake, plan: &Plan) -> (&'static str, Str
             "A page can be shorter than the limit that you asked for. Continue until there is no marker, or until \
              C_FindObjects returns no handle.",
         ),
-        (_, Effect::Answer(_)) => (
+        (_, Effect::UnusualResponse(_)) => (
             "choose-the-token-by-its-label",
             "A module can have any number of slots, in any order. Ask for their number, and skip those without \
              your token.",
@@ -101,7 +103,8 @@ pub(crate) fn suggested_fix(mistake: Mistake, plan: &Plan) -> (&'static str, Str
     (text, format!("{GUIDE_PATH}#{anchor}"))
 }
 
-/// Returns advice, without a final period, for an AWS operation whose retry creates a duplicate resource.
+/// Returns advice, without a final period, on how to keep the retry of an AWS operation from creating a
+/// duplicate resource.
 pub(crate) fn duplicate_advice(function: &str) -> &'static str {
     match function {
         "acm-pca:CreateCertificateAuthority" | "acm-pca:IssueCertificate" => "Pass an idempotency token",

@@ -1,14 +1,18 @@
-//! Chooses the ID of each finding, and decides which IDs in the file of known findings accept it.
+//! Chooses the ID of each finding, and decides whether the user has accepted the finding.
+//!
+//! Users list the IDs that they accept in the file of *known* findings. An ID must keep accepting its finding
+//! after harmless edits, but must not accept a different mistake.
 //!
 //! A [`Cause`] has several IDs:
 //!
-//! - Its `id` has no line numbers, so it survives most edits. Reports show it unless it's ambiguous.
-//! - Its `key` has line numbers, and replaces an ambiguous `id`.
+//! - Its `id` is a hash without line numbers, so it survives most edits. Reports show it unless it's
+//!   *ambiguous*, which means that several mistakes have it.
+//! - Its `key` includes line numbers, and replaces an ambiguous `id`.
 //! - A crash or a deadlock also has *trigger IDs*, which are computed from the call that failed.
-//! - *Aliases* and *legacy IDs* are what the ID may have been before an edit of the program, or in an earlier
-//!   version of Strongroom. They still accept the finding, but the user is asked to replace them.
+//! - *Aliases* and *legacy IDs* are *outdated*: the finding may have had them before an edit of the program,
+//!   or in an earlier version of Strongroom. They still accept it, but the user is asked to replace them.
 //!
-//! Throughout this file, a `run` is an index into the runs, and a `group` has the indexes of one finding.
+//! Throughout this file, a `run` is an index into all runs, and a `group` lists the runs of one finding.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -23,10 +27,9 @@ pub(super) struct Ids<'a> {
     ambiguous: HashSet<&'a str>,
     /// The trigger IDs that several different mistakes have.
     ambiguous_triggers: HashSet<&'a str>,
-    /// The legacy IDs of each run, each with the run from which it was derived.
+    /// The legacy IDs of each run. Each ID is paired with the run from which it was derived.
     legacy: HashMap<usize, Vec<(String, usize)>>,
-    /// The aliases and legacy IDs that match the findings of several callers. They accept none of the
-    /// findings.
+    /// The outdated IDs that match the findings of several callers, and therefore accept none of them.
     shared: HashSet<String>,
 }
 
@@ -64,8 +67,8 @@ impl<'a> Ids<'a> {
 
     /// Returns the ID that the report shows for a finding.
     ///
-    /// A crash with a single trigger shows its trigger ID, because that ID also distinguishes it from a later
-    /// crash in the same function.
+    /// A crash with a single trigger shows its trigger ID. That ID is more specific, so accepting it doesn't
+    /// also accept a future crash in the same function.
     pub(super) fn reported_id(&self, group: &[usize]) -> Option<&'a str> {
         let example = group[0];
 
@@ -90,31 +93,32 @@ impl<'a> Ids<'a> {
         let runs: Vec<_> = group.iter().map(|&run| &self.runs[run].run).collect();
         let matcher = Matcher { known, runs: &runs };
 
-        // A current ID must accept every run of the finding, whereas one trigger ID accepts the whole
-        // finding.
-        let current = accept_all(group, |run| matcher.current(self.current_ids(run)))
-            .or_else(|| group.iter().find_map(|&run| matcher.current(self.trigger_ids(run))));
+        // With `id` or `key`, every run of the finding must be accepted. A trigger ID needs to match only
+        // one.
+        let current = accept_all(group, |run| matcher.match_current(self.current_ids(run)))
+            .or_else(|| group.iter().find_map(|&run| matcher.match_current(self.trigger_ids(run))));
         if current.is_some() {
             return current;
         }
 
         let aliases = group.iter().flat_map(|&run| self.aliases(run)).filter(|id| !self.shared.contains(*id));
-        if let Some(acceptance) = matcher.outdated(aliases) {
+        if let Some(acceptance) = matcher.match_outdated(aliases) {
             return Some(acceptance);
         }
 
-        // A legacy finding could include some runs of another mistake, which its ID must not accept. So the
-        // ID must either be derived from one of this finding's runs, or cover all of them.
+        // A finding of version 0.4 could also include some runs of another mistake, and its ID must not
+        // accept that mistake. So the ID must either be derived from one of this finding's runs, or cover all
+        // of them.
         let own_legacy_ids = group
             .iter()
             .flat_map(|&run| self.unshared_legacy_ids(run).filter(move |&(_, source)| source == run));
-        matcher.outdated(own_legacy_ids.map(|(id, _)| id)).or_else(|| {
-            accept_all(group, |run| matcher.outdated(self.unshared_legacy_ids(run).map(|(id, _)| id)))
+        matcher.match_outdated(own_legacy_ids.map(|(id, _)| id)).or_else(|| {
+            accept_all(group, |run| matcher.match_outdated(self.unshared_legacy_ids(run).map(|(id, _)| id)))
         })
     }
 
-    /// Returns the known IDs that match a finding, but don't accept it because they also match another
-    /// caller.
+    /// Returns the known IDs that match a finding, but don't accept it because they match another caller,
+    /// too.
     pub(super) fn shared_known_ids<'k>(
         &self,
         group: &[usize],
@@ -134,9 +138,11 @@ impl<'a> Ids<'a> {
         known.ids().filter(|id| !used.contains(id)).collect()
     }
 
-    /// Returns a run's ID and key. Both accept the run, because which of the two a report shows depends on
-    /// the other findings, and therefore on the budget. An ambiguous ID is omitted, except that the ID of a
-    /// missing reconnect covers every kind of loss.
+    /// Returns a run's `id` and `key`. Both accept the run, because a report can show either: that depends on
+    /// the other findings, and therefore on how many plans have run.
+    ///
+    /// An ambiguous `id` is omitted. The exception is a missing reconnect, whose `id` accepts the findings
+    /// for all kinds of lost state.
     fn current_ids(&self, run: usize) -> impl Iterator<Item = &'a str> {
         let mut ids = Vec::new();
         if let Some(cause) = &self.runs[run].cause {
@@ -193,14 +199,16 @@ struct Matcher<'k, 'r> {
 }
 
 impl<'k> Matcher<'k, '_> {
-    fn current<'i>(&self, mut ids: impl Iterator<Item = &'i str>) -> Option<Acceptance<'k>> {
-        let reason = ids.find_map(|id| self.known.reason(id, self.runs))?;
+    /// Accepts the finding if one of these current IDs is known.
+    fn match_current<'i>(&self, mut ids: impl Iterator<Item = &'i str>) -> Option<Acceptance<'k>> {
+        let reason = ids.find_map(|id| self.known.reason_for_finding(id, self.runs))?;
         Some(Acceptance { reason, outdated_id: None })
     }
 
-    fn outdated(&self, mut ids: impl Iterator<Item = &'k str>) -> Option<Acceptance<'k>> {
+    /// Accepts the finding if one of these outdated IDs is known.
+    fn match_outdated(&self, mut ids: impl Iterator<Item = &'k str>) -> Option<Acceptance<'k>> {
         ids.find_map(|id| {
-            Some(Acceptance { reason: self.known.reason(id, self.runs)?, outdated_id: Some(id) })
+            Some(Acceptance { reason: self.known.reason_for_finding(id, self.runs)?, outdated_id: Some(id) })
         })
     }
 }
@@ -225,7 +233,7 @@ fn ambiguous_ids(runs: &[EvaluatedRun]) -> HashSet<&str> {
     let mut ambiguous = ids_with_several_keys(others.iter().map(|cause| (&cause.id, &cause.key)));
 
     // A program that never reconnects has one mistake. A program that sometimes reconnects needs a separate
-    // fix for each kind of loss that it overlooks.
+    // fix for each kind of lost state that it overlooks. Marking the ID as ambiguous splits that finding.
     if runs.iter().any(|run| run.reconnects) {
         ambiguous.extend(reconnects.iter().map(|cause| cause.id.as_str()));
     }

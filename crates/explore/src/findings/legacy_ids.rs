@@ -1,4 +1,5 @@
-//! Computes the IDs that findings had up to version 0.4. Users' files of known findings still contain them.
+//! Computes the IDs that findings had up to version 0.4. Users accept a finding by listing its ID in a file,
+//! so these IDs must keep working.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,9 +13,10 @@ use crate::{EvaluatedRun, Plan, RunResult, digest};
 pub(crate) struct LegacyId {
     /// The run's own ID, from [`run_id`].
     run: String,
-    /// A hash of the rule and the failed call. Runs with the same hash formed one finding.
+    /// A hash of the result, the rule that matched, and the failed call. Runs with the same hash formed one
+    /// finding.
     group: String,
-    /// The failed call's site with its whole stack. `group` covers only the innermost frames.
+    /// The failed call's function and its whole stack. `group` covers only the innermost frames.
     #[serde(default)]
     pub(crate) caller: String,
 }
@@ -30,19 +32,20 @@ pub(crate) fn run_id(plan: &Plan, result: RunResult) -> String {
     digest(&format!("{} {} {result}", plan.function, plan.failure))
 }
 
-/// Maps the index of each run with a finding to the legacy IDs that accepted the run. Each ID comes with the
-/// index of the run from which it was derived.
+/// Maps the index of each run with a finding to the legacy IDs that accept the run. Each ID is paired with
+/// the index of the run from which it was derived.
 pub(crate) fn legacy_ids(runs: &[EvaluatedRun]) -> HashMap<usize, Vec<(String, usize)>> {
     let groups = group_indexes(runs.len(), |index| Some(&runs[index].cause.as_ref()?.legacy.group));
 
-    // A finding had the ID of its first run, with a numeric suffix if an earlier finding had taken that ID.
+    // A finding's ID is the ID of its first run, with a numeric suffix if an earlier finding has taken that
+    // ID.
     let mut taken = HashSet::new();
     let mut finding_ids = Vec::new();
     for group in &groups {
         finding_ids.push(claim_unique_id(&legacy_run_id(&runs[group[0]]), &mut taken));
     }
 
-    // The IDs of its other runs also accepted a finding, unless they were taken.
+    // The IDs of a finding's other runs accept it, too, unless another finding has taken them.
     let mut ids_by_run = HashMap::new();
     for (group, finding_id) in groups.iter().zip(finding_ids) {
         let mut ids = Vec::new();

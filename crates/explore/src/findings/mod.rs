@@ -1,7 +1,7 @@
-//! Groups the runs that expose the same mistake into findings.
+//! Groups the runs that expose the same mistake into *findings*, the bugs that a report lists.
 //!
-//! `ids.rs` decides which runs belong together and which findings are known. `fixes.rs` has the advice for
-//! each kind of mistake.
+//! A finding is *known* if the user has accepted it by listing it in a file. `ids.rs` decides which runs
+//! belong together and which findings are known. `fixes.rs` has the advice for each kind of mistake.
 
 pub(crate) mod fixes;
 mod ids;
@@ -17,9 +17,12 @@ use self::ids::Ids;
 use self::legacy_ids::run_id;
 use crate::collections::{distinct, group_indexes};
 use crate::report::{Detail, Finding, Run};
-use crate::{BrokenRule, Cause, Exit, KnownFindings, Mistake, Observation, Plan, RunHint, Verdict};
+use crate::{
+    BrokenRule, Cause, Exit, KnownFindings, MAIN_CLUSTER, Mistake, Observation, Plan, RunHint, Verdict,
+};
 
-/// A finished run with its verdict. Each line of `runs.jsonl` is one of these values.
+/// A finished run with the parts of its [`Verdict`] that reports need. Each line of `runs.jsonl` is one of
+/// these values.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct EvaluatedRun {
     /// The run as the report lists it. [`findings()`] fills in its finding and its details.
@@ -29,7 +32,7 @@ pub struct EvaluatedRun {
     pub cause: Option<Cause>,
     /// Whether this run, or another run with the same cause, has been reproduced.
     pub confirmed: bool,
-    /// The result and the reason of an earlier run of this plan whose finding couldn't be reproduced.
+    /// If an earlier run of this plan had a finding that this run didn't reproduce, its result and reason.
     #[serde(rename = "once")]
     pub unreproduced: Option<String>,
     /// The value of [`Verdict::severity`].
@@ -77,8 +80,8 @@ impl EvaluatedRun {
         }
     }
 
-    /// Returns a sort key for the runs of a finding. The first run becomes the finding's example: the worst
-    /// run that was confirmed and not cut short.
+    /// Returns a sort key for the runs of a finding. The first run in that order becomes the finding's
+    /// example: confirmed runs come first, then those that weren't stopped early, then the worst results.
     pub fn rank(&self) -> impl Ord + use<> {
         (!self.confirmed, self.run.cut_short, self.run.result, Reverse(self.severity))
     }
@@ -100,8 +103,7 @@ pub fn findings(
     let ids = Ids::new(evaluated);
     let mut findings = Vec::new();
     let mut notes: Vec<_> = evaluated.iter().filter_map(|run| run.note.clone()).collect();
-    // The known IDs that match several callers, each with the IDs of the findings that it therefore can't
-    // accept.
+    // Maps each known ID that matches several callers to the findings that it would otherwise accept.
     let mut shared_ids = BTreeMap::<_, Vec<_>>::new();
 
     for mut group in group_indexes(evaluated.len(), |index| ids.group_id(index)) {
@@ -136,14 +138,14 @@ pub fn findings(
     (report_runs(evaluated, &findings), findings, notes)
 }
 
-/// Describes the finding that consists of the runs with the indexes in `group`, whose first run is the
-/// example. The finding has no name yet, and isn't marked as known. Returns `None` if the example has no
-/// cause.
+/// Builds the finding for the runs whose indexes are in `group`. The first run is the example. The finding
+/// has no name yet, and isn't marked as known. Returns `None` if the example has no cause.
 fn build_finding(id: &str, group: &[usize], evaluated: &[EvaluatedRun], command: &str) -> Option<Finding> {
     let EvaluatedRun { run, cause, confirmed, detail, .. } = &evaluated[group[0]];
     let cause = cause.as_ref()?;
 
-    // If a missing reconnect is split into one finding for each kind of loss, the headline names the loss.
+    // A missing reconnect can be split into one finding for each kind of lost state, in which case its ID
+    // isn't `cause.id`. The headline then names the lost state, so that the findings can be told apart.
     let mut headline = cause.headline(&run.reason);
     if cause.mistake == Mistake::NoReconnect
         && id != cause.id
@@ -209,7 +211,8 @@ fn ineffective_id_notes(shared_ids: &BTreeMap<&str, Vec<&str>>, unused_ids: &[&s
     notes
 }
 
-/// Explains which HSM clients make a finding irrelevant, if some clients hide every failure that triggers it.
+/// Returns a caveat for a finding that some PKCS#11 modules would never show, because they hide every failure
+/// that triggers it. Returns `None` if any of the finding's plans applies to all modules, or to AWS.
 fn client_condition<'a>(plans: impl Iterator<Item = &'a Plan>) -> Option<String> {
     let mut behaviors = Vec::new();
     for plan in plans {
@@ -230,7 +233,7 @@ fn commented_plan(run: &Run, command: &str) -> String {
         "Expected: the right result, or an error that leaves nothing wrong".to_owned(),
         format!("Observed: {}: {}", run.result, run.reason),
     ];
-    if plan.cluster > 0 {
+    if plan.cluster != MAIN_CLUSTER {
         comments.push(format!("The plan is for cluster {} of those that the command starts.", plan.cluster));
     }
 

@@ -1,8 +1,8 @@
-//! Chooses the conditions by which a fault selects its call, and computes the call's `nth` under them.
+//! Chooses the conditions by which a fault selects its call.
 //!
-//! If a program makes the same calls in the same order in every run, the function and `nth` identify a call.
-//! Otherwise a fault also names the mechanism, the key and perhaps the session, so that it still hits a call
-//! of the same kind.
+//! A fault hits the `nth` call that meets its conditions. If a program makes the same calls in the same order
+//! in every run, the function is the only condition. Otherwise the fault also names the mechanism, the key
+//! and perhaps the session, so that it still hits a call of the same kind.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -16,21 +16,32 @@ const MAX_LABEL_LEN: usize = 60;
 pub(super) struct Conditions<'a> {
     uses_mechanism: bool,
     uses_session: bool,
-    /// The key labels that occur in all baselines. Other labels may be random.
+    /// The key labels that occur in all runs without a fault. Other labels may be random, so faults omit
+    /// them.
     labels: BTreeSet<&'a str>,
 }
 
 /// The values of the conditions for one call. `None` means that the fault doesn't have the condition.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Selector<'a> {
-    /// The numbers of the process and of its session.
+    /// The values of the `process` and `session` conditions, in that order.
     session: Option<(u64, u64)>,
     mechanism: Option<&'a str>,
     key: Option<&'a str>,
 }
 
+/// The two numbers of a call, both counted from 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct CallNumbers {
+    /// The call's number among all calls of its function. Reports show this number.
+    pub(super) among_function: usize,
+    /// The call's number among the calls that meet the same conditions. This is the fault's `nth`.
+    pub(super) among_selected: usize,
+}
+
 impl<'a> Conditions<'a> {
-    /// Chooses the conditions that are stable across the recordings of all baselines.
+    /// Chooses the conditions that are stable across the `baselines`, the recordings of the runs without a
+    /// fault.
     pub(super) fn new(baselines: &'a [Recording]) -> Self {
         let first = &baselines[0];
         let is_multithreaded = is_multithreaded(first.targets());
@@ -38,7 +49,8 @@ impl<'a> Conditions<'a> {
             return Self::default();
         }
 
-        // If a session does different work in each run, the selected session may never make the call.
+        // Select by session only if each session does the same work in every run. Otherwise the selected
+        // session might never make the call.
         let uses_session = is_multithreaded
             && baselines.len() > 1
             && baselines.iter().all(|other| other.session_outlines() == first.session_outlines());
@@ -76,14 +88,13 @@ impl<'a> Conditions<'a> {
     }
 }
 
-/// Maps the index of each call that a plan can fail to two numbers, both from 1: its number among all calls
-/// of its function, and its number among the calls that meet the same conditions. The second is the fault's
-/// `nth`.
+/// Returns the numbers of each call that a plan can fail, by the call's index in the recording.
 pub(super) fn call_numbers(
     recording: &Recording,
     conditions: &Conditions<'_>,
-) -> HashMap<usize, (usize, usize)> {
-    // The daemon counts calls when they start, but the recording lists them in the order in which they end.
+) -> HashMap<usize, CallNumbers> {
+    // Restore the order in which the daemon counted the calls. It counts them when they start, but the
+    // recording lists them in the order in which they end.
     let mut calls: Vec<_> = recording.indexed_targets().collect();
     calls.sort_by_key(|(_, call)| call.nth);
 
@@ -97,7 +108,7 @@ pub(super) fn call_numbers(
 
         let among_function = counts[&(call.cluster, &call.function, Selector::default())];
         let among_selected = counts[&(call.cluster, &call.function, selector)];
-        numbers.insert(index, (among_function, among_selected));
+        numbers.insert(index, CallNumbers { among_function, among_selected });
     }
     numbers
 }
@@ -141,6 +152,7 @@ mod tests {
         let recording =
             Recording::parse_single_cluster(calls.map(|call| call.to_string()).join("\n").as_bytes());
         let conditions = Conditions { labels: ["alias/a"].into(), ..Conditions::default() };
-        assert_eq!(call_numbers(&recording, &conditions)[&2], (3, 2));
+        let expected = CallNumbers { among_function: 3, among_selected: 2 };
+        assert_eq!(call_numbers(&recording, &conditions)[&2], expected);
     }
 }

@@ -1,5 +1,8 @@
-//! Creates the plans `repeated` and `parallel`, which fail no call. They send more requests to a server, or
-//! delay calls so that threads overlap.
+//! Creates the *load* plans `repeated` and `parallel`, which fail no call. They send more requests to a
+//! server, or delay calls so that threads overlap.
+//!
+//! The plans are derived from the recording of a run without faults. The runner sends the requests, so a plan
+//! only has to specify the delays.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,9 +14,9 @@ use crate::{Load, Selection, functions};
 
 /// The delay for each call, which widens the window for a race.
 const CALL_DELAY: Duration = Duration::from_millis(20);
-/// The maximum time that all delays together add to a run of the baseline's length.
+/// The maximum sum of the delays for all calls in the recording.
 const MAX_TOTAL_DELAY: Duration = Duration::from_secs(2);
-/// The maximum time that the delays add to the requests that a baseline sends after its first one.
+/// The maximum sum of the delays for the calls that a server made after its first request.
 const MAX_REQUESTS_DELAY: Duration = Duration::from_millis(400);
 const EMPTY_PLAN: &str = "# No call fails.\n";
 
@@ -24,9 +27,12 @@ pub(super) fn plan<'a>(
     recording: &'a Recording,
     selection: &Selection,
 ) -> Option<(&'a RecordedCall, String)> {
+    // A server's startup is skipped, because the load only starts after its first request.
     let calls: Vec<_> = recording.targets().filter(|call| call.offset >= recording.ready_at).collect();
-    let selected = calls.iter().rev().filter(|call| selection.has_function(&call.function));
-    let call = *selected.min_by_key(|call| functions::priority(&call.function))?;
+
+    // Reports list every plan under a call, so use the last of the calls with the most important function.
+    let selected = calls.iter().rev().filter(|call| selection.includes_function(&call.function));
+    let reported_call = *selected.min_by_key(|call| functions::priority(&call.function))?;
 
     let delayed: Vec<_> = calls.iter().copied().filter(|call| is_worth_delaying(call)).collect();
     let text = match load {
@@ -36,16 +42,16 @@ pub(super) fn plan<'a>(
         }
         Load::Repeated | Load::Parallel => return None,
     };
-    Some((call, text))
+    Some((reported_call, text))
 }
 
-/// Reports whether delaying a call keeps an operation or a search active, so that another thread can collide
-/// with it.
+/// Reports whether an operation or a search is active during a call. Delaying such a call gives other threads
+/// time to collide with it.
 fn is_worth_delaying(call: &RecordedCall) -> bool {
-    call.produces().is_some() || functions::is_update(&call.function) || call.is(Function::C_FindObjects)
+    call.product().is_some() || functions::is_update(&call.function) || call.is(Function::C_FindObjects)
 }
 
-/// Returns the fault plan that delays the functions of these calls.
+/// Returns the fault plan that delays every call of the functions that occur in `calls`.
 fn delay_plan(recording: &Recording, calls: &[&RecordedCall], has_server: bool) -> String {
     let functions: BTreeSet<_> = calls.iter().map(|call| call.function.as_str()).collect();
     if functions.is_empty() {

@@ -1,5 +1,5 @@
-//! Decides which plans run first, so that likely findings appear early. The order affects neither the shards
-//! nor the report.
+//! Decides which plans run first, so that likely findings appear early. This order affects neither how
+//! `--shard` splits the plans nor how the report lists them.
 
 use std::collections::HashSet;
 
@@ -15,7 +15,7 @@ type Caller = (String, Option<String>);
 #[derive(Debug, Default)]
 pub struct History {
     tried: HashSet<Caller>,
-    /// One plan for each finding.
+    /// For each finding, the plan of its first run.
     found: Vec<Plan>,
 }
 
@@ -23,12 +23,12 @@ impl History {
     /// Summarizes the runs of the previous exploration.
     pub fn new(runs: &[EvaluatedRun]) -> Self {
         let mut history = Self::default();
-        let mut causes = HashSet::new();
+        let mut seen_causes = HashSet::new();
 
         for EvaluatedRun { run, cause, .. } in runs {
             history.tried.insert(caller(&run.plan));
             if let Some(cause) = cause
-                && causes.insert(&cause.key)
+                && seen_causes.insert(&cause.key)
             {
                 history.found.push(run.plan.clone());
             }
@@ -56,7 +56,8 @@ impl History {
         indexes.sort_by_cached_key(|index| {
             let plan = &plans[*index];
             let urgency = urgent.iter().position(|urgent| urgent == index).unwrap_or(usize::MAX);
-            (urgency, plan.at_start, plan.failure.round(), self.tried.contains(&caller(plan)), *index)
+            let was_tried = self.tried.contains(&caller(plan));
+            (urgency, plan.at_start, plan.failure.round(), was_tried, *index)
         });
     }
 }
@@ -76,13 +77,15 @@ fn find_equivalent(previous: &Plan, indexes: &[usize], plans: &[Plan]) -> Option
 }
 
 /// Returns the plans that reveal most about a server: `restart`, `logout` and `outage` at the end of a
-/// request, `outage` right after the login, and the loads.
+/// request, `outage` right after the login, and the plans that only add load.
 fn first_server_plans(indexes: &[usize], plans: &[Plan]) -> Vec<usize> {
     let with_failure =
         |failure| indexes.iter().copied().filter(move |&index| plans[index].failure == failure);
     let mut first = Vec::new();
 
-    // Only calls that do real work have a `restart` plan, so the last of them marks the end of a request.
+    // Only calls that do cryptography or create objects have a `restart` plan, so the last such call marks
+    // the end of a request. For each failure, take the plan for that call, or else the plan for the latest
+    // call.
     let request_end = with_failure(Restart).map(|index| plans[index].place).max();
     for failure in [Restart, Logout, Outage] {
         first.extend(with_failure(failure).max_by_key(|&index| {
@@ -91,6 +94,7 @@ fn first_server_plans(indexes: &[usize], plans: &[Plan]) -> Vec<usize> {
         }));
     }
 
+    // `None` compares below every call, so without a login this takes the first `outage` plan.
     let logins = plans.iter().filter(|plan| plan.function == Function::C_Login.name());
     let first_login = logins.map(|plan| plan.place).min();
     let outages_after_login = with_failure(Outage).filter(|&index| Some(plans[index].place) > first_login);

@@ -1,4 +1,6 @@
 //! One line of a recording: a PKCS#11 or AWS call with its arguments and its return code.
+//!
+//! The fields with `#[serde(skip)]` aren't part of the line. [`Recording`](super::Recording) fills them in.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,29 +13,39 @@ use crate::stack::Depth;
 use crate::{Frame, Plan, Stack, functions};
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
+const MICROSECONDS_PER_SECOND: f64 = 1e6;
 /// Recordings round times to microseconds, so an overlap of up to this many seconds can be a rounding error.
 const OVERLAP_TOLERANCE: f64 = 2e-6;
 
 /// A recorded call. `docs/reference/fault-plans.md` describes the JSON members that the fields are read from.
 #[derive(Clone, Debug, Deserialize)]
 pub struct RecordedCall {
+    /// The call's start in UTC, such as `2026-01-01T23:59:00.000000Z`.
     time: String,
     duration_us: u64,
+    /// The process ID, or 0 for an AWS call.
     pub(crate) process: u64,
     pub(crate) thread: u64,
+    /// The name of the calling executable.
     pub(crate) program: Option<String>,
     /// The name of a PKCS#11 function, an AWS operation, or a function that this version doesn't know.
     pub(crate) function: String,
     #[serde(default)]
     pub(crate) arguments: Arguments,
-    /// The name of the return code, or for AWS `OK` or the name of an exception.
+    /// The name of the PKCS#11 return code. For an AWS call, this is `OK` or the name of an exception.
     pub(crate) result: String,
+    /// The node that served the call.
     pub(crate) node: Option<u16>,
-    /// The call's number among the calls of its function. `None` if the daemon didn't count the call.
+    /// The call's number among the calls of its function, from 1. `None` if no fault can hit the call, in
+    /// which case the daemon doesn't count it.
     pub(crate) nth: Option<u64>,
+    /// The number by which a fault's `process` condition selects the process. Processes are numbered in the
+    /// order of their first calls.
     pub(crate) process_number: Option<u64>,
+    /// Like `process_number`, but for the session within its process.
     pub(crate) session_number: Option<u64>,
     pub(crate) mechanism: Option<String>,
+    /// The label or the ID of the key that the call uses.
     pub(crate) key: Option<String>,
     /// Other IDs and aliases of the KMS key. A fault's `key` condition matches any of them.
     #[serde(default)]
@@ -44,26 +56,26 @@ pub struct RecordedCall {
     /// Whether a forked child made the call with its parent's initialization or session.
     #[serde(default)]
     pub(crate) inherited: bool,
-    /// The plan line of the fault that hit the call.
+    /// The fault that hit the call, identified by its line in the fault plan.
     pub(crate) fault: Option<usize>,
-    /// The `source` of the fault plan that the cluster had loaded.
+    /// The name (`source`) under which the cluster had loaded its fault plan.
     pub(super) plan: Option<String>,
-    /// The number of attempts that the SDK made at an AWS call, or 0 for PKCS#11. `result` is from the last
-    /// one.
+    /// How many attempts the SDK made at an AWS call, or 0 for PKCS#11. `result` is from the last attempt.
     #[serde(default)]
     pub(crate) attempt: u32,
     /// The KMS key or alias that the call created.
     pub(super) created: Option<String>,
-    /// The lines of a twin's file that made the module reject the call.
+    /// If the cluster is a *twin*, which imitates another device, the lines of that device's description that
+    /// made the module reject the call.
     #[serde(default)]
     pub(super) twin: Vec<String>,
     /// The name of the file that contains the call's stack. For AWS calls, this is the SDK's invocation ID.
     #[serde(rename = "stack", alias = "invocation")]
     pub(crate) stack_name: Option<String>,
+    /// The content of the stack file.
     #[serde(skip)]
     pub(crate) frames: Option<Arc<Stack>>,
-    /// A hash of the frames that identify the call site. It's computed once for all calls with the same
-    /// stack.
+    /// A hash of the frames that identify the call site. Empty if the call has no stack.
     #[serde(skip)]
     pub(super) site_digest: String,
     /// The exception that AWS could return for this call because of eventual consistency. It's only set if
@@ -116,7 +128,7 @@ impl Timing {
     }
 }
 
-/// The parts of an attribute template that distinguish calls from each other.
+/// The parts of an attribute template that the planner and the evaluator use.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(from = "BTreeMap<String, Value>")]
 struct Template {
@@ -136,7 +148,7 @@ impl From<BTreeMap<String, Value>> for Template {
 }
 
 /// Reads an argument that is a template in `C_GenerateKeyPair`, but a handle in `C_EncapsulateKey` and
-/// `C_DecapsulateKey`.
+/// `C_DecapsulateKey`. Returns `None` for a handle.
 fn template_unless_handle<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Template>, D::Error> {
     Ok(Template::deserialize(Value::deserialize(deserializer)?).ok())
 }
@@ -146,14 +158,15 @@ fn template_unless_handle<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
 pub(crate) type Outline<'a> = (&'a str, Option<&'a str>, &'a str);
 
 impl RecordedCall {
-    /// Parses one line of a recording. `line` is its number. Returns `None` if the line isn't a call.
-    pub fn parse(line: usize, text: &str) -> Option<Self> {
-        Some(Self { line, ..serde_json::from_str(text).ok()? })
+    /// Parses one line of a recording. Returns `None` if the line isn't a call.
+    pub fn parse(line_number: usize, text: &str) -> Option<Self> {
+        Some(Self { line: line_number, ..serde_json::from_str(text).ok()? })
     }
 
     /// Merges the SDK's retry of an AWS call into this call, because the application sees only one call.
     pub(super) fn merge_retry(&mut self, retry: Self) {
-        self.duration_us += (self.seconds_until(&retry) * 1e6) as u64 + retry.duration_us;
+        let gap_us = (self.seconds_until(&retry) * MICROSECONDS_PER_SECOND) as u64;
+        self.duration_us += gap_us + retry.duration_us;
         self.attempt = retry.attempt;
         self.result = retry.result;
         self.created = retry.created;
@@ -181,12 +194,17 @@ impl RecordedCall {
 
     /// Reports whether the call is a cleanup step, whose errors a program may ignore.
     pub(crate) fn is_cleanup(&self) -> bool {
-        functions::closes(&self.function)
+        functions::is_cleanup(&self.function)
     }
 
-    /// Returns the result that the call's function produces. See [`functions::result_of`].
-    pub(crate) fn produces(&self) -> Option<&'static str> {
-        functions::result_of(&self.function)
+    /// Returns what the call's function produces, such as a signature. See [`functions::product_of`].
+    pub(crate) fn product(&self) -> Option<&'static str> {
+        functions::product_of(&self.function)
+    }
+
+    /// Returns the product of the call's whole operation. For `C_SignInit`, that is the product of `C_Sign`.
+    pub(crate) fn operation_product(&self) -> Option<&'static str> {
+        functions::product_of(functions::operation(&self.function))
     }
 
     /// Returns the process and the session handle, which together identify the call's session.
@@ -194,7 +212,7 @@ impl RecordedCall {
         (self.process, self.arguments.session)
     }
 
-    /// Returns a string that is equal for all calls of one function from one call site.
+    /// Returns a string that identifies the *call site*: the function, and the code that calls it.
     pub(crate) fn site(&self) -> String {
         format!("{} {}", self.function, self.site_digest)
     }
@@ -207,7 +225,8 @@ impl RecordedCall {
         }
     }
 
-    /// Reports whether this is an AWS call without a stack. Only the key distinguishes such calls.
+    /// Reports whether this is an AWS call without a stack. Such calls have no call site, so the keys that
+    /// they use must distinguish them.
     pub(crate) fn is_identified_by_key(&self) -> bool {
         self.service().is_some() && self.frames.is_none()
     }
@@ -229,9 +248,9 @@ impl RecordedCall {
         (&self.function, self.mechanism.as_deref(), &self.result)
     }
 
-    /// Reports whether the plan's fault hit this call. `line` is the fault's line in the loaded fault plan.
-    pub(crate) fn is_hit_by(&self, plan: &Plan, line: usize) -> bool {
-        self.fault == Some(line) && self.cluster == Some(plan.cluster)
+    /// Reports whether the plan's fault hit this call. `fault_line` is its line in the loaded fault plan.
+    pub(crate) fn is_hit_by(&self, plan: &Plan, fault_line: usize) -> bool {
+        self.fault == Some(fault_line) && self.cluster == Some(plan.cluster)
     }
 
     pub(crate) fn is_ok(&self) -> bool {
@@ -253,8 +272,8 @@ impl RecordedCall {
             "CKR_SESSION_HANDLE_INVALID",
         ];
 
-        // A waiting call gets `CKR_CRYPTOKI_NOT_INITIALIZED` when another thread calls `C_Finalize`, which is
-        // the standard's way to end the wait.
+        // This function returns `CKR_CRYPTOKI_NOT_INITIALIZED` when another thread calls `C_Finalize`. That
+        // is the standard's way to end the wait, so it's no misuse.
         if self.is(Function::C_WaitForSlotEvent) {
             return false;
         }
@@ -271,10 +290,10 @@ impl RecordedCall {
     pub(crate) fn may_create_token_object(&self) -> bool {
         let Arguments { template, public, private, .. } = &self.arguments;
         let sets_token = [template, public, private].into_iter().flatten().any(|template| template.is_token);
-        functions::creates(&self.function) && (sets_token || self.is(Function::C_CopyObject))
+        functions::creates_object(&self.function) && (sets_token || self.is(Function::C_CopyObject))
     }
 
-    /// Reports whether injecting this unusual response would change what the call returns.
+    /// Reports whether a fault can replace the call's response with this valid but unusual one.
     pub(crate) fn can_return(&self, answer: UnusualAnswer) -> bool {
         if !self.is_ok() || !answer.suits_function(&self.function) {
             return false;
@@ -287,7 +306,8 @@ impl RecordedCall {
             }
             UnusualAnswer::ShortPage => match self.arguments.returned_count {
                 Some(count) => count > 1,
-                // The daemon doesn't count the items of an AWS response in CBOR, so there may be several.
+                // The daemon doesn't count the items of an AWS response in CBOR, so assume that it has
+                // several.
                 None => self.service().is_some(),
             },
             UnusualAnswer::OtherSlot => true,
@@ -296,12 +316,12 @@ impl RecordedCall {
 
     pub(crate) fn timing(&self) -> Timing {
         let start = self.start_time();
-        Timing { thread: self.thread, start, end: start + self.duration_us as f64 / 1e6 }
+        Timing { thread: self.thread, start, end: start + self.seconds() }
     }
 
     /// Returns the class of the objects that the call searches for or creates.
     pub(crate) fn class(&self) -> Option<u64> {
-        // The template of `C_GetAttributeValue` is an output, and says nothing about what the caller wants.
+        // This function's template is an output, so its class says nothing about what the caller wants.
         if self.is(Function::C_GetAttributeValue) {
             return None;
         }
@@ -309,7 +329,7 @@ impl RecordedCall {
     }
 
     /// Returns the names of the attributes that the call reads.
-    pub(crate) fn read_attributes(&self) -> &[String] {
+    pub(crate) fn requested_attributes(&self) -> &[String] {
         match &self.arguments.template {
             Some(template) if self.is(Function::C_GetAttributeValue) => &template.attribute_names,
             _ => &[],
@@ -318,12 +338,14 @@ impl RecordedCall {
 
     /// Describes the call's attributes, mechanism and key, so that a report's reader can recognize the call.
     pub(crate) fn subject(&self) -> String {
-        let mut parts = self.read_attributes().to_vec();
+        let mut parts = self.requested_attributes().to_vec();
         parts.extend(self.mechanism.clone());
         if let Some(key) = &self.key {
             parts.push(format!("\"{key}\""));
         }
 
+        // Mark the calls that `nth` skips. `C_Finalize` needs no mark, because no fault can hit any of its
+        // calls.
         if !self.is_counted() && !self.is(Function::C_Finalize) {
             parts.push("(not counted)".to_owned());
         }
@@ -338,8 +360,13 @@ impl RecordedCall {
         self.key.is_some() && functions::uses_as_key(&self.function)
     }
 
+    fn seconds(&self) -> f64 {
+        self.duration_us as f64 / MICROSECONDS_PER_SECOND
+    }
+
     /// Returns the call's start, in seconds since midnight.
     fn start_time(&self) -> f64 {
+        // The time of day has the form `hh:mm:ss.ffffff`.
         let clock = self.time.split_once('T').map_or("", |(_, clock)| clock.trim_end_matches('Z'));
         clock.split(':').fold(0.0, |sum, part| sum * 60.0 + part.parse().unwrap_or(0.0))
     }
@@ -347,8 +374,8 @@ impl RecordedCall {
     /// Returns the seconds from the end of this call to the start of `other`. The value is negative if
     /// `other` started before this call ended.
     pub(crate) fn seconds_until(&self, other: &Self) -> f64 {
-        let seconds = other.start_time() - self.start_time() - self.duration_us as f64 / 1e6;
-        // Times wrap around at midnight, which can lie between the two calls.
+        let seconds = other.start_time() - self.start_time() - self.seconds();
+        // Midnight can lie between the two calls, so wrap the difference to within half a day of zero.
         (seconds + SECONDS_PER_DAY / 2.0).rem_euclid(SECONDS_PER_DAY) - SECONDS_PER_DAY / 2.0
     }
 }

@@ -1,4 +1,7 @@
 //! Parses and queries a recording: the file with one JSON line for each call that a run made.
+//!
+//! A position in a recording is a byte offset, because the runner marks the start and the end of a server's
+//! requests by the file's length at that moment.
 
 mod call;
 mod resources;
@@ -18,21 +21,21 @@ pub(crate) use self::resources::Leak;
 pub use self::resources::{ObjectCounter, ObjectPeak};
 use crate::collections::{distinct, tally};
 use crate::stack::Depth;
-use crate::{Plan, Stack, digest, functions};
+use crate::{MAIN_CLUSTER, Plan, Stack, digest, functions};
 
 /// The maximum size of a recording from which plans are created, in bytes.
 pub const MAX_RECORDING: u64 = 128 << 20;
-/// The daemon counts a call when it starts, but the module records it when it ends. So this many calls may be
-/// missing even from a complete recording.
+/// The number of calls that may be missing even from a complete recording. The daemon counts a call when it
+/// starts, but the module records it only when it ends.
 const MAX_UNFINISHED_CALLS: usize = 2;
-/// The prefix of the `source` of every fault plan that `explore` loads.
+/// The prefix of each [`plan_source`].
 const SOURCE_PREFIX: &str = "explore";
 
 /// The calls of a run, in the order in which they ended.
 #[derive(Clone, Debug, Default)]
 pub struct Recording {
     pub(crate) calls: Vec<RecordedCall>,
-    /// The calls that a server made after the last request of a baseline. The planner ignores them.
+    /// The calls that a server made after its last request, in a run without a fault. They aren't in `calls`.
     pub(crate) idle_calls: Vec<RecordedCall>,
     /// The names of the tests that a test kit reported, each with the index of the test's first call.
     pub(crate) tests: Vec<(usize, String)>,
@@ -40,9 +43,10 @@ pub struct Recording {
     pub failed_processes: HashSet<u64>,
     /// The processes of a server that were still running after its last request.
     pub running_processes: HashSet<u64>,
-    /// The number of calls that reached the cluster in a baseline, but are missing from the recording.
+    /// The number of calls that the cluster has counted, but that are missing from the recording. It's only
+    /// determined for runs without a fault.
     pub unrecorded_calls: usize,
-    /// The length of the recording in bytes when a server completed its first request. 0 for a command.
+    /// The byte offset at which a server completed its first request. 0 if the run has no server.
     pub ready_at: u64,
 }
 
@@ -53,8 +57,8 @@ struct TestLine {
     test: String,
 }
 
-/// Returns the `source` under which a cluster loads its fault plan. Each recorded call repeats this string,
-/// which shows the cluster that the call went to.
+/// Returns the name (`source`) under which the cluster with this number loads its fault plan. Each recorded
+/// call repeats the name, which reveals the cluster that the call went to.
 pub fn plan_source(cluster: u32) -> String {
     format!("{SOURCE_PREFIX}-{cluster}")
 }
@@ -71,9 +75,9 @@ impl Recording {
         Self::parse_with(text, |call| cluster_from_source(call.plan.as_ref()?))
     }
 
-    /// Parses a recording whose calls all went to one cluster, whatever fault plan that cluster had.
+    /// Parses a recording whose calls all went to one cluster. The names of its fault plans are ignored.
     pub fn parse_single_cluster(text: &[u8]) -> Self {
-        Self::parse_with(text, |_| Some(0))
+        Self::parse_with(text, |_| Some(MAIN_CLUSTER))
     }
 
     fn parse_with(text: &[u8], cluster_of: impl Fn(&RecordedCall) -> Option<u32>) -> Self {
@@ -99,40 +103,43 @@ impl Recording {
         recording
     }
 
-    /// Appends a call, or merges it into its first attempt if it's an AWS SDK's retry. `first_attempts` maps
-    /// the cluster, function and `nth` of each AWS call to its index.
+    /// Appends a call. A retry by an AWS SDK is merged into the call's first attempt instead.
+    ///
+    /// `first_attempts` maps the cluster, function and `nth` of each AWS call to the call's index.
     fn push(
         &mut self,
         call: RecordedCall,
         first_attempts: &mut HashMap<(Option<u32>, String, Option<u64>), usize>,
     ) {
-        if call.attempt > 0 {
+        let is_aws = call.attempt > 0;
+        if is_aws {
             let id = (call.cluster, call.function.clone(), call.nth);
-            if call.attempt > 1
-                && let Some(&first) = first_attempts.get(&id)
-            {
-                return self.calls[first].merge_retry(call);
+            let is_retry = call.attempt > 1;
+            if is_retry && let Some(&first) = first_attempts.get(&id) {
+                self.calls[first].merge_retry(call);
+                return;
             }
             first_attempts.insert(id, self.calls.len());
         }
         self.calls.push(call);
     }
 
-    /// Finds the AWS calls that use a resource created earlier in the run, which AWS might not show yet.
+    /// Marks the AWS calls that use a resource which the same run has created. AWS is eventually consistent,
+    /// so it could reject these calls because the resource isn't visible yet.
     fn set_stale_exceptions(&mut self) {
         const IN_PROGRESS: &str = "RequestInProgressException";
         let mut created = HashSet::new();
         let mut called = HashSet::new();
 
         for call in self.calls.iter_mut().filter(|call| call.attempt > 0 && call.is_ok()) {
-            let (is_new, exception) = match call.function.as_str() {
+            let (uses_new_resource, exception) = match call.function.as_str() {
                 "acm-pca:GetCertificate" => (called.contains("acm-pca:IssueCertificate"), IN_PROGRESS),
                 "acm-pca:GetCertificateAuthorityCsr" => {
                     (called.contains("acm-pca:CreateCertificateAuthority"), IN_PROGRESS)
                 }
                 _ => (call.key.as_ref().is_some_and(|key| created.contains(key)), AwsService::KMS.not_found),
             };
-            if is_new {
+            if uses_new_resource {
                 call.stale_exception = Some(exception);
             }
 
@@ -141,7 +148,7 @@ impl Recording {
         }
     }
 
-    /// Attaches to each call the stack that `find` returns for the name of the call's stack file.
+    /// Attaches a stack to each call. `find` returns the content of the stack file with a given name.
     pub fn attach_stacks(&mut self, mut find: impl FnMut(&str) -> Option<Arc<Stack>>) {
         let mut digests = HashMap::new();
         for call in &mut self.calls {
@@ -153,12 +160,13 @@ impl Recording {
         }
     }
 
-    /// Separates the calls from this byte offset on as idle calls, which a server made without any request.
+    /// Moves the calls from this byte offset on to `idle_calls`, because no request caused them.
     pub fn set_idle_from(&mut self, offset: u64) {
-        self.idle_calls = self.calls.split_off(self.calls_before(offset));
+        self.idle_calls = self.calls.split_off(self.count_calls_before(offset));
     }
 
-    /// Returns the call sites that a server uses once it's ready. For a command, returns all call sites.
+    /// Returns the call sites that a server uses after its first request. Without a server, returns all
+    /// sites.
     pub(crate) fn request_sites(&self) -> HashSet<String> {
         self.targets().filter(|call| call.offset >= self.ready_at).map(RecordedCall::site).collect()
     }
@@ -175,11 +183,11 @@ impl Recording {
 
     /// Reports whether any AWS call may have changed a resource.
     pub fn changes_aws(&self) -> bool {
-        self.calls.iter().any(|call| call.service().is_some() && functions::changes(&call.function))
+        self.calls.iter().any(|call| call.service().is_some() && functions::changes_state(&call.function))
     }
 
-    /// Returns the function and `nth` of each `Final` call that only cancels its operation: the operation got
-    /// no data, or the call returned none. PKCS#11 2.40 has no other way to cancel an operation.
+    /// Returns the function and `nth` of each `Final` call that only cancels its operation, which is how
+    /// PKCS#11 2.40 cancels. Such a call directly follows the `Init` call, or returns no data.
     pub(crate) fn cancellations(&self) -> BTreeSet<(String, Option<u64>)> {
         let mut cancellations = BTreeSet::new();
         let mut last_functions = HashMap::new();
@@ -226,9 +234,10 @@ impl Recording {
         self.targets().next().is_some()
     }
 
-    /// Sets [`Self::unrecorded_calls`], given the number of PKCS#11 calls that the run's cluster has counted.
+    /// Sets [`Self::unrecorded_calls`], given the number of PKCS#11 calls that the main cluster has counted.
     pub fn detect_unrecorded_calls(&mut self, counted: usize) {
-        let recorded = self.calls.iter().filter(|call| call.cluster == Some(0) && call.service().is_none());
+        let recorded =
+            self.calls.iter().filter(|call| call.cluster == Some(MAIN_CLUSTER) && call.service().is_none());
         let missing = counted.saturating_sub(recorded.count());
         self.unrecorded_calls = if missing > MAX_UNFINISHED_CALLS { missing } else { 0 };
     }
@@ -254,14 +263,15 @@ impl Recording {
         self.tests[..started].last().map(|(_, name)| name.as_str())
     }
 
-    /// Returns the line of a twin's file that most recently made the module reject a call.
+    /// Returns the reason for the last call that a *twin*, a cluster that imitates another device, rejected.
+    /// The reason is a line of that device's description.
     pub fn last_twin_rejection(&self) -> Option<&str> {
         self.calls.iter().rev().find_map(|call| call.twin.first()).map(String::as_str)
     }
 
-    /// Reports whether the plan's fault hit any call. `line` is the fault's line in the loaded fault plan.
-    pub fn is_hit_by(&self, plan: &Plan, line: usize) -> bool {
-        self.calls.iter().any(|call| call.is_hit_by(plan, line))
+    /// Reports whether the plan's fault hit any call. `fault_line` is its line in the loaded fault plan.
+    pub fn is_hit_by(&self, plan: &Plan, fault_line: usize) -> bool {
+        self.calls.iter().any(|call| call.is_hit_by(plan, fault_line))
     }
 
     /// Returns the [`Outline`] of each call, which shows whether two runs made the same calls.
@@ -269,8 +279,7 @@ impl Recording {
         self.calls.iter().map(RecordedCall::outline).collect()
     }
 
-    /// Returns the outlines of each session's calls, by the numbers of the cluster, the process and the
-    /// session.
+    /// Returns the outlines of each session's calls. The map's key is `[cluster, process, session]`.
     pub(crate) fn session_outlines(&self) -> BTreeMap<[Option<u64>; 3], Vec<Outline<'_>>> {
         let mut sessions = BTreeMap::<_, Vec<_>>::new();
         for call in self.targets().filter(|call| call.session_number.is_some()) {
@@ -282,15 +291,15 @@ impl Recording {
 
     /// Returns the calls whose lines start within a byte range of the recording.
     pub(crate) fn during(&self, bytes: &Range<u64>) -> &[RecordedCall] {
-        &self.calls[self.calls_before(bytes.start)..self.calls_before(bytes.end)]
+        &self.calls[self.count_calls_before(bytes.start)..self.count_calls_before(bytes.end)]
     }
 
-    /// Returns the calls that a server made after its first request. For a command, returns all calls.
+    /// Returns the calls that a server made after its first request. Without a server, returns all calls.
     pub(crate) fn since_ready(&self) -> &[RecordedCall] {
         self.during(&(self.ready_at..u64::MAX))
     }
 
-    fn calls_before(&self, offset: u64) -> usize {
+    fn count_calls_before(&self, offset: u64) -> usize {
         self.calls.partition_point(|call| call.offset < offset)
     }
 

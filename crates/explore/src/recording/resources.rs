@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
 use strongroom_model::Function;
+use strongroom_model::ck::CK_INVALID_HANDLE;
 
 use super::{RecordedCall, Recording, count_by_site};
 
-/// Growth counts as a leak only if it adds at least one resource in this many requests. Slower growth is
-/// noise from a server that cleans up late.
+/// A growing count is only a leak if it rises by at least one in this many requests. Slower growth is noise
+/// from a server that cleans up late.
 const MAX_REQUESTS_PER_LEAK: usize = 10;
 
 /// A resource on the HSM that a process must release.
@@ -24,7 +25,7 @@ pub(crate) struct Leak<'a> {
     pub(crate) resource: Resource,
     /// The count after each third of the requests.
     pub(crate) counts: [usize; 3],
-    /// A call from the site that acquired most of the resources. `None` if the recording has no handles.
+    /// A call from the call site that acquired most of the resources. `None` if the recording has no handles.
     pub(crate) call: Option<&'a RecordedCall>,
 }
 
@@ -46,8 +47,7 @@ pub struct ObjectCounter {
     peak: ObjectPeak,
 }
 
-/// The resources of one process. `Source` is the call that acquired a resource, or `()` if only counts
-/// matter.
+/// The resources of one process. `Source` is the call that acquired a resource, or `()` for mere counting.
 #[derive(Debug)]
 struct ProcessResources<Source> {
     /// One entry for each session that the process has opened, including the closed sessions.
@@ -56,38 +56,40 @@ struct ProcessResources<Source> {
     closed: BTreeSet<u64>,
     /// The existing session objects, by handle.
     objects: HashMap<u64, Source>,
+    /// The handles of the session objects that each session has created.
     objects_by_session: HashMap<u64, Vec<u64>>,
 }
 
 impl Recording {
-    /// Returns the number of sessions that were still open when their processes exited, or called
-    /// `C_Finalize` for the last time.
-    pub(crate) fn open_sessions(&self) -> usize {
+    /// Returns the number of sessions that were never closed. A `C_Initialize` resets the count of its
+    /// process.
+    pub(crate) fn open_session_count(&self) -> usize {
         self.resources_at(u64::MAX).values().map(|process| process.count(Resource::Session)).sum()
     }
 
-    /// Returns, for the end of each request, the highest number of open sessions in any one process.
-    pub(crate) fn sessions_after(&self, requests: &[Range<u64>]) -> Vec<usize> {
+    /// Returns, for the end of each request, the highest number of open sessions in any one process. A
+    /// request to a server is given as the byte range of its calls in the recording.
+    pub(crate) fn session_counts_after(&self, requests: &[Range<u64>]) -> Vec<usize> {
         requests.iter().map(|request| self.max_sessions_at(request.end)).collect()
     }
 
     /// Reports whether a process keeps accumulating sessions or session objects during these requests.
     pub fn has_leak(&self, requests: &[Range<u64>]) -> bool {
-        self.leak(requests).is_some()
+        self.find_leak(requests).is_some()
     }
 
-    /// Finds a resource whose count grows in both the second and the last third of the requests. A pool also
-    /// grows at first, but then levels off.
-    pub(crate) fn leak(&self, requests: &[Range<u64>]) -> Option<Leak<'_>> {
-        let third = requests.len() / 3;
-        if third == 0 {
+    /// Finds a resource whose count grows in both the second and the last third of the requests. Growth in
+    /// the first third proves nothing, because a pool also grows at first.
+    pub(crate) fn find_leak(&self, requests: &[Range<u64>]) -> Option<Leak<'_>> {
+        let third_len = requests.len() / 3;
+        if third_len == 0 {
             return None;
         }
 
-        let min_growth = third.div_ceil(MAX_REQUESTS_PER_LEAK);
+        let min_growth = third_len.div_ceil(MAX_REQUESTS_PER_LEAK);
         let last = requests.len() - 1;
-        let snapshots =
-            [last - 2 * third, last - third, last].map(|index| self.resources_at(requests[index].end));
+        let snapshots = [last - 2 * third_len, last - third_len, last]
+            .map(|index| self.resources_at(requests[index].end));
 
         // Sessions are checked first, because a leaked session also keeps its objects alive.
         for resource in [Resource::Session, Resource::SessionObject] {
@@ -95,8 +97,8 @@ impl Recording {
                 let counts = snapshots
                     .each_ref()
                     .map(|snapshot| snapshot.get(process).map_or(0, |resources| resources.count(resource)));
-                if counts[0] > 0 && counts[1] >= counts[0] + min_growth && counts[2] >= counts[1] + min_growth
-                {
+                let [first, second, last] = counts;
+                if first > 0 && second >= first + min_growth && last >= second + min_growth {
                     return Some(Leak { resource, counts, call: resources.main_source(resource) });
                 }
             }
@@ -157,6 +159,7 @@ impl<Source: Copy> ProcessResources<Source> {
         let session = call.arguments.session;
         match (call.pkcs11_function(), call.result.as_str()) {
             (Some(C_OpenSession), "CKR_OK") => self.opened.push(source),
+            // After any of these, the process has no sessions left that it could close.
             (Some(C_Initialize), "CKR_OK") | (Some(C_CloseAllSessions), _) | (_, "CKR_DEVICE_REMOVED") => {
                 *self = Self::default();
             }
@@ -166,14 +169,16 @@ impl<Source: Copy> ProcessResources<Source> {
                     self.close_session(session);
                 }
             }
-            // `C_Logout` destroys only private objects, but the recording doesn't show which are private.
+            // `C_Logout` destroys private objects. The recording doesn't show which objects are private, so
+            // all are dropped to avoid a false alarm.
             (Some(C_Logout), _) => self.objects.clear(),
             (Some(C_DestroyObject), _) => {
-                self.objects.remove(&call.arguments.object.unwrap_or(0));
+                self.objects.remove(&call.arguments.object.unwrap_or(CK_INVALID_HANDLE));
             }
             (Some(function), "CKR_OK") if function.creates() && !call.may_create_token_object() => {
                 self.objects.extend(call.handles.iter().map(|handle| (*handle, source)));
-                self.objects_by_session.entry(session.unwrap_or(0)).or_default().extend(&call.handles);
+                let session = session.unwrap_or(CK_INVALID_HANDLE);
+                self.objects_by_session.entry(session).or_default().extend(&call.handles);
             }
             _ => {}
         }
@@ -195,7 +200,7 @@ impl<Source: Copy> ProcessResources<Source> {
 }
 
 impl<'a> ProcessResources<&'a RecordedCall> {
-    /// Returns a call from the site that acquired most of the resources that the process still holds.
+    /// Returns a call from the call site that acquired most of the resources that the process still holds.
     fn main_source(&self, resource: Resource) -> Option<&'a RecordedCall> {
         let sites = match resource {
             Resource::Session => count_by_site(self.opened.iter().copied().filter(|call| self.is_open(call))),

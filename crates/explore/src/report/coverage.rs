@@ -6,7 +6,8 @@ use super::{Coverage, Run, Usage};
 use crate::collections::tally;
 use crate::{Plan, Recording, functions};
 
-/// Computes the coverage from the recording of a baseline and the runs with faults.
+/// Computes the coverage. `baseline` has the calls of a run without a fault, and `runs` are the runs with
+/// faults.
 pub fn coverage(baseline: &Recording, runs: &[Run]) -> Coverage {
     let mut coverage = Coverage::default();
 
@@ -34,8 +35,9 @@ fn count_hits(runs: &[Run], predicate: impl Fn(&Plan) -> bool) -> usize {
     runs.iter().filter(|run| run.has_hit_call() && predicate(&run.plan)).count()
 }
 
-/// Reports whether the report lists a function as unused. It lists only PKCS#11 functions, and omits those
-/// that return the function table, because an application calls them before the recording starts.
+/// Reports whether a function that the command never calls is listed as unused. AWS operations aren't.
+/// Neither are the functions that return the function table, because they are called before the recording
+/// starts.
 fn is_listed_when_unused(name: &str) -> bool {
     Function::named(name).is_some() && !functions::returns_function_table(name)
 }

@@ -38,7 +38,8 @@ fn output_if_failed(program: &ProgramResult) -> Option<CapturedOutput> {
     if program.is_success() { None } else { Some(CapturedOutput::new(program)) }
 }
 
-/// Returns a few calls before and after the fault, and the last calls of the run.
+/// Returns a few calls before and after the fault, and the last calls of the run. If the fault hit no
+/// recorded call, the end of the run takes its place.
 fn calls_around_fault(plan: &Plan, run: &Observation) -> Vec<CallSummary> {
     let calls = &run.recording.calls;
     let fault = calls.iter().position(|call| call.is_hit_by(plan, run.fault_line)).unwrap_or(calls.len());

@@ -28,8 +28,10 @@ impl<'a> TestCase<'a> {
     }
 }
 
-/// Returns JUnit XML with a test suite for each function and a test case for each plan. Each new finding is
-/// exactly one failure, however many runs expose it.
+/// Returns JUnit XML with a test suite for each function and a test case for each plan.
+///
+/// A finding that fails the exploration is reported as one failed test case, that of its example run. Its
+/// other runs are reported as skipped.
 pub fn junit(report: &Report) -> String {
     let mut suites = BTreeMap::<&str, Vec<TestCase>>::new();
     for case in test_cases(report) {
@@ -62,7 +64,8 @@ fn test_cases(report: &Report) -> Vec<TestCase<'_>> {
         cases.push(TestCase::skipped(&plan.function, &plan.name, message));
     }
 
-    // Without these two cases, work that has no plans, such as unexplored tests, would be invisible in CI.
+    // Some untested work has no plans, such as tests that weren't explored. Add a skipped case for it, so
+    // that CI shows the gap.
     if let Some(message) = report.incomplete_message() {
         cases.push(TestCase::skipped("exploration", "complete", message));
     }
@@ -97,14 +100,15 @@ fn run_outcome(report: &Report, entry: &RunEntry) -> Outcome {
     if let Some(exemption) = finding.exemption_clause() {
         return Outcome::Skipped { message: format!("{message} ({} is {exemption})", finding.name) };
     }
-    if finding.runs.first() != Some(&entry.index) {
+    let is_example = finding.runs.first() == Some(&entry.index);
+    if !is_example {
         return Outcome::Skipped { message: format!("{message} (another trigger of {})", finding.name) };
     }
 
     failure(report, finding, run)
 }
 
-/// Returns the failure for a new finding. `run` is the finding's example.
+/// Returns the outcome for the example `run` of a finding that fails the exploration.
 fn failure(report: &Report, finding: &Finding, run: &Run) -> Outcome {
     let message = format!("{}: {}", run.result, finding.headline);
     let mut lines = vec![
@@ -124,7 +128,7 @@ fn failure(report: &Report, finding: &Finding, run: &Run) -> Outcome {
     Outcome::Failed { kind: run.result.name(), message, lines }
 }
 
-/// Returns the XML attributes with the totals of some test cases.
+/// Returns the XML attributes with the totals of these test cases.
 fn total_attributes<'a>(cases: impl Iterator<Item = &'a TestCase<'a>>, seconds: f64) -> String {
     let mut tests = 0;
     let mut failures = 0;

@@ -1,7 +1,10 @@
 //! The report of an exploration, and its renderings as text, HTML and JUnit XML.
 //!
-//! The types here serialize to `report.json`, which users' scripts read, so their field names must not
-//! change.
+//! The types here serialize to `report.json`. Users' scripts read that file, so field names must not change.
+//!
+//! A *plan* describes one fault, and a *run* executes the command with one plan. The *baseline* is the
+//! command's behavior without faults. A finding is *known* if the user has accepted it by listing it in a
+//! file.
 //!
 //! Any string in a report can come from the explored command or from its key labels. Every renderer must
 //! therefore escape all strings.
@@ -36,7 +39,7 @@ pub struct Report {
     pub server: Option<String>,
     /// The output directory.
     pub out: String,
-    /// The command line that replays a finding when its name is appended: `strongroom explore --replay`.
+    /// The command that replays a finding, without the finding's name: `strongroom explore --replay`.
     pub replay: String,
     /// The path of the file of known findings. The file may not exist.
     pub known_file: String,
@@ -61,15 +64,15 @@ pub struct Report {
     pub coverage: Coverage,
     /// The runs, in the order of their plans.
     pub runs: Vec<Run>,
-    /// The plans that haven't run.
+    /// The required plans that haven't run.
     pub left: Vec<Plan>,
     /// The number of tests that have no plans yet, with `--test`.
     #[serde(default)]
     pub tests_left: usize,
-    /// The number of selected calls into which no run has injected a fault.
+    /// The number of calls that could have been given a fault, but that no run's fault has hit.
     #[serde(default)]
     pub untried_calls: usize,
-    /// The number of the baseline's calls that no plan can reach. `notes` explains why.
+    /// The number of the baseline's calls that can't be given a fault at all. `notes` explains why.
     #[serde(default)]
     pub unreached_calls: usize,
 }
@@ -110,7 +113,7 @@ pub struct Counts {
     pub runs: usize,
     /// The number of plans that haven't run.
     pub left: usize,
-    /// The number of findings that are confirmed and not known. It determines the exit code.
+    /// The number of findings that are confirmed and not known. Any such finding fails the exploration.
     pub findings: usize,
     /// The number of known findings.
     pub known: usize,
@@ -125,12 +128,12 @@ pub struct Finding {
     pub id: String,
     /// The finding's short name in this report: `F1`, `F2` and so on.
     pub name: String,
-    /// The result of the example run.
+    /// The result of the *example*, the run that best shows the finding.
     pub result: RunResult,
     /// The cause and its evidence: `never reconnects: C_SignInit returns CKR_DEVICE_ERROR for every request`.
     #[serde(default)]
     pub headline: String,
-    /// When the finding matters, if that depends on the HSM's client library.
+    /// A caveat about when the finding matters, if some PKCS#11 modules would hide it.
     pub condition: Option<String>,
     /// What goes wrong, as a lowercase clause: `exit code 0, but C_GenerateRandom never succeeded`.
     pub reason: String,
@@ -161,8 +164,7 @@ pub struct Finding {
     pub plan: String,
     /// The paths of the saved plan, output, recording and differences.
     pub files: Vec<String>,
-    /// The indexes of the finding's runs in [`Report::runs`]. There is at least one. The first is the
-    /// example.
+    /// The indexes of the finding's runs in [`Report::runs`]. The list starts with the example.
     pub runs: Vec<usize>,
 }
 
@@ -197,8 +199,8 @@ pub struct Run {
     pub failed_tests: Option<usize>,
     /// The seconds that a server needed to recover after the fault.
     pub recovery_seconds: Option<f64>,
-    /// Whether the run was stopped early, because it was stuck in the same way as an earlier run that didn't
-    /// recover within the full time.
+    /// Whether the run was stopped early. That happens if the program is stuck in a way from which it didn't
+    /// recover in an earlier run.
     #[serde(default)]
     pub cut_short: bool,
     /// The evidence that the renderers show. It isn't part of `report.json`.
@@ -207,7 +209,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// Reports whether the fault hit the plan's call.
+    /// Reports whether the plan's fault failed or changed a call. A plan that only adds load doesn't.
     pub fn has_hit_call(&self) -> bool {
         self.result != RunResult::NotReached && !self.plan.is_load()
     }
@@ -222,7 +224,7 @@ pub struct Detail {
     pub differences: Vec<String>,
     /// The output of `--check`, if the check failed.
     pub check: Option<CapturedOutput>,
-    /// The output of the following run without a fault, if that run failed.
+    /// The output of the command's next run, which has no fault, if that run failed.
     pub second_run: Option<CapturedOutput>,
     /// The calls around the fault and at the end of the run, in order.
     pub calls: Vec<CallSummary>,
@@ -267,7 +269,7 @@ pub struct Coverage {
     pub unused_functions: Vec<String>,
 }
 
-/// How often a function or a mechanism was used, and how often it was made to fail.
+/// How many times a function or a mechanism was used, and how many times it was made to fail.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Usage {
     /// The name of the function or mechanism.

@@ -1,4 +1,7 @@
 //! Phrases that the text, HTML and JUnit renderers share.
+//!
+//! A *clause* starts in lowercase and has no final period, so that a renderer can embed it or turn it into a
+//! sentence. A *message* consists of whole sentences.
 
 use strongroom_model::{AwsService, Function};
 use strongroom_text::format::{human_duration, pluralize};
@@ -43,6 +46,7 @@ pub(super) fn fault_clause(plan: &Plan) -> String {
         return plan.failure.meaning().to_owned();
     }
 
+    // This is the failure `error`. Its general meaning covers both PKCS#11 and AWS, so name the exact error.
     match AwsService::of(&plan.function) {
         Some(service) => format!("every attempt of this call gets {}", service.internal),
         None => "this one call returns CKR_DEVICE_ERROR".to_owned(),
@@ -77,7 +81,7 @@ impl Report {
         Some(format!("{plans}{tests}. Run the same command again to continue."))
     }
 
-    /// Returns a lowercase clause about the calls that no fault has hit, if there are any.
+    /// Returns a clause about the calls that could have been given a fault but weren't, if there are any.
     pub(super) fn untried_clause(&self) -> Option<String> {
         if self.untried_calls == 0 {
             return None;
@@ -85,7 +89,7 @@ impl Report {
         Some(format!("no run has failed {} of the baseline", pluralize(self.untried_calls, "other call")))
     }
 
-    /// Returns a message about the calls that no plan can reach, if there are any.
+    /// Returns a message about the calls that can't be given a fault at all, if there are any.
     pub(super) fn unreached_message(&self) -> Option<String> {
         if self.unreached_calls == 0 {
             return None;
@@ -131,7 +135,7 @@ impl Finding {
     }
 
     fn caller_clause(&self, caller: &Frame) -> String {
-        // A caller without symbols is only an address, so the nearest function that has a name is added.
+        // Without symbols, the caller is only an address, so add the nearest function that has a name.
         let mut frames = self.stack.0.iter().filter(|frame| !frame.is_runtime());
         if caller.function.is_none()
             && let Some(function) = frames.find_map(|frame| frame.function.as_ref())
@@ -139,7 +143,8 @@ impl Finding {
             return format!("called in {caller}, from {function}");
         }
 
-        // No call shows where a file was truncated, so the reader must not assume that the caller did it.
+        // The stack shows only the failed call, and not the code that destroyed the file or object. Say so,
+        // or the reader would blame this caller.
         if self.result == RunResult::Damage {
             return format!(
                 "the failed call is in {caller}; other code may have destroyed the result before"
@@ -148,11 +153,13 @@ impl Finding {
         format!("called in {caller}")
     }
 
-    /// Returns lowercase clauses that list the finding's triggers, if it has several, and its condition.
+    /// Returns clauses about what triggers the finding: the failures and functions if it has several runs,
+    /// and its [`Finding::condition`].
     pub(super) fn trigger_clauses(&self) -> Vec<String> {
         let mut clauses = Vec::new();
         if self.runs.len() > 1 {
             let failures = name_list(self.failures.iter().map(|failure| failure.name()));
+            // A call's name starts with its function: `C_Sign #2`.
             let functions = distinct(self.calls.iter().filter_map(|call| call.split(' ').next()));
             clauses.push(format!("triggers: {failures}; at {}", name_list(functions.into_iter())));
         }
@@ -189,8 +196,8 @@ impl Hint {
 }
 
 impl Usage {
-    /// Reports whether no fault hit this function or mechanism, although one could have. No plan can fail
-    /// `C_Finalize`.
+    /// Reports whether no fault hit this function or mechanism, although one could have. `C_Finalize` is
+    /// excluded, because no plan can fail it.
     pub(super) fn is_untried(&self) -> bool {
         self.runs == 0 && self.name != Function::C_Finalize.name()
     }

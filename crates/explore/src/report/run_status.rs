@@ -1,5 +1,5 @@
-//! Classifies each run for the summaries. All renderers count runs through this module, so their totals
-//! agree.
+//! Assigns each run a status, which combines its result with the state of its finding. All report formats
+//! count runs through this module, so their totals agree.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,18 @@ use crate::collections::tally;
 pub(super) enum RunStatus {
     /// The run belongs to a confirmed finding that the user hasn't accepted.
     New,
+    /// The run belongs to a finding that hasn't been reproduced.
     Unconfirmed,
+    /// The run belongs to a finding that the user has accepted.
     Known,
     /// The run has a bad result, but belongs to no finding.
     Dismissed,
+    /// The command failed, but reported the failure and did no damage.
     CleanError,
     Survived,
+    /// The command succeeded, but left sessions open.
     Leak,
+    /// The fault didn't fire, or its effect couldn't be observed.
     NotReached,
 }
 
@@ -56,16 +61,16 @@ impl RunStatus {
     }
 
     /// Describes a number of runs with this status, such as `3 survived`.
-    pub(super) fn describe(self, runs: usize) -> String {
+    pub(super) fn describe(self, count: usize) -> String {
         match self {
-            Self::New => format!("{runs} with findings"),
-            Self::Unconfirmed => format!("{runs} unconfirmed"),
-            Self::Known => format!("{runs} with known findings"),
-            Self::Dismissed => format!("{runs} not counted"),
-            Self::CleanError => pluralize(runs, "clean error"),
-            Self::Survived => format!("{runs} survived"),
-            Self::Leak => format!("{runs} left sessions open"),
-            Self::NotReached => format!("{runs} not reached"),
+            Self::New => format!("{count} with findings"),
+            Self::Unconfirmed => format!("{count} unconfirmed"),
+            Self::Known => format!("{count} with known findings"),
+            Self::Dismissed => format!("{count} not counted"),
+            Self::CleanError => pluralize(count, "clean error"),
+            Self::Survived => format!("{count} survived"),
+            Self::Leak => format!("{count} left sessions open"),
+            Self::NotReached => format!("{count} not reached"),
         }
     }
 }

@@ -11,12 +11,19 @@ use super::run_status::{RunStatus, count_by_status, run_entries};
 use super::{Coverage, Finding, Report};
 use crate::RunResult;
 
-/// Formats a text to the right of its heading. The function may wrap the text, and must end each line with a
-/// line feed.
+/// The minimum width of the column with a finding's name, such as `F1`.
+const NAME_WIDTH: usize = 3;
+/// The width of the column with a finding's result, such as `CRASH`.
+const RESULT_WIDTH: usize = 9;
+/// The width of the column with the label of a remark, such as `hint`.
+const LABEL_WIDTH: usize = 11;
+
+/// Formats `text` to the right of its `heading`. The function may wrap the text, and must end each line with
+/// a line feed.
 pub type Layout = fn(heading: &str, text: &str) -> String;
 
 enum Line {
-    /// A text that the layout may wrap, with a padded heading that can be empty.
+    /// Text that the layout may wrap, after a padded heading that can be empty.
     Wrapped { heading: String, text: String },
     /// A line that users copy, such as a command. It's never wrapped.
     Verbatim(String),
@@ -28,12 +35,14 @@ impl Line {
     }
 
     fn labeled(label: &str, text: impl Into<String>) -> Self {
-        Self::Wrapped { heading: format!("{label:<11} "), text: text.into() }
+        Self::Wrapped { heading: format!("{label:<LABEL_WIDTH$} "), text: text.into() }
     }
 
     /// Returns a line that is aligned with the headline of the finding with this name.
     fn below_headline(finding_name: &str, text: String) -> Self {
-        Self::Wrapped { heading: " ".repeat(finding_name.chars().count().max(3) + 11), text }
+        // Each of the two columns is followed by a space.
+        let indent = finding_name.chars().count().max(NAME_WIDTH) + 1 + RESULT_WIDTH + 1;
+        Self::Wrapped { heading: " ".repeat(indent), text }
     }
 }
 
@@ -63,16 +72,16 @@ fn render(lines: &[Line], layout: Layout) -> String {
         .collect()
 }
 
-fn finding_header(name: &str, result: RunResult, reason: &str, runs: String) -> [Line; 2] {
-    let heading = format!("{name:<3} {:<9} ", result.name().to_uppercase());
+fn finding_header(name: &str, result: RunResult, reason: &str, second_line: String) -> [Line; 2] {
+    let heading = format!("{name:<NAME_WIDTH$} {:<RESULT_WIDTH$} ", result.name().to_uppercase());
     let text = reason_or_meaning(reason, result).to_owned();
-    [Line::Wrapped { heading, text }, Line::below_headline(name, runs)]
+    [Line::Wrapped { heading, text }, Line::below_headline(name, second_line)]
 }
 
 fn finding_block(report: &Report, finding: &Finding) -> Vec<Line> {
     let plan_name = report.example_run(finding).map_or("", |run| &run.plan.name);
-    let runs = format!("{plan_name}{} (id {})", and_others(finding.runs.len()), finding.id);
-    let mut lines = Vec::from(finding_header(&finding.name, finding.result, &finding.headline, runs));
+    let plans_and_id = format!("{plan_name}{} (id {})", and_others(finding.runs.len()), finding.id);
+    let mut lines = Vec::from(finding_header(&finding.name, finding.result, &finding.headline, plans_and_id));
 
     let mut clauses = finding.trigger_clauses();
     clauses.extend(finding.location_clauses());
@@ -165,8 +174,8 @@ fn summary_block(report: &Report) -> Vec<Line> {
     lines
 }
 
-/// Lists the findings and hints that make the exploration fail. Returns `None` if there are none, or if they
-/// are exactly the findings printed above.
+/// Lists the findings and hints that make the exploration fail. Returns `None` if there are none, or if the
+/// list would only repeat all findings that are printed above.
 fn failure_causes(report: &Report) -> Option<String> {
     let new: Vec<_> = report.findings.iter().filter(|finding| finding.is_new()).collect();
     let hints: Vec<_> = report.hint_details.iter().filter(|hint| hint.fails).collect();
@@ -186,8 +195,9 @@ fn totals(report: &Report) -> String {
     if !counts.contains_key(&RunStatus::New) {
         parts.push(if report.findings.is_empty() { "no findings" } else { "no new findings" }.to_owned());
     }
-    parts.extend(counts.iter().map(|(status, &runs)| status.describe(runs)));
+    parts.extend(counts.iter().map(|(status, &count)| status.describe(count)));
 
-    let plans = pluralize(report.counts.plans, "run");
-    format!("{} of {plans} in {}: {}", report.counts.runs, human_duration(report.seconds), parts.join(", "))
+    let planned_runs = pluralize(report.counts.plans, "run");
+    let time = human_duration(report.seconds);
+    format!("{} of {planned_runs} in {time}: {}", report.counts.runs, parts.join(", "))
 }

@@ -42,7 +42,7 @@ pub(crate) fn serving(works: bool, calls: &str) -> Observation {
     let server = ServerRun {
         ready_after: Some(0.1),
         is_listening: true,
-        requests: 20,
+        request_count: 20,
         latest_failures: vec![FailedRequest { seconds: 0.01, calls: 1..u64::MAX }],
         recovery: Some(Recovery { works, ..Recovery::default() }),
         ..ServerRun::default()
@@ -82,7 +82,7 @@ fn crash_is_one_finding_whichever_call_of_a_helper_fails() {
     let calls = "C_OpenSession,stack:connect@1<main@7 C_Login,stack:connect@2<main@7";
     let count = |frames| {
         let crashing = |calls: &str| Observation {
-            crashes: vec![Crash { signal: 11, stack: stack(frames), script: Default::default() }],
+            crashes: vec![Crash { signal: 11, stack: stack(frames), python_stack: Default::default() }],
             ..run(139, calls)
         };
         after_errors(calls, &[0, 1], crashing).len()
@@ -94,7 +94,7 @@ fn crash_is_one_finding_whichever_call_of_a_helper_fails() {
 fn crash_of_an_error_path_is_one_finding_that_each_trigger_accepts() {
     let calls = "C_OpenSession,stack:main@1 C_Login,stack:main@2 C_Sign,stack:main@3";
     let crashing = |index, frames| {
-        let crashes = vec![Crash { signal: 11, stack: stack(frames), script: Default::default() }];
+        let crashes = vec![Crash { signal: 11, stack: stack(frames), python_stack: Default::default() }];
         (Error, Observation { crashes, ..run(139, &until_failure(calls, index)) })
     };
     let of = |runs: &[Tried], known: &[&str]| found(&run(0, calls), runs, known);
@@ -129,7 +129,7 @@ fn deadlock_is_at_the_last_failure_of_the_faults_thread() {
 fn replay_of_another_crash_is_not_the_same_finding() {
     let calls = "C_Sign,stack:main@1";
     let crashing = |frames| {
-        let crashes = vec![Crash { signal: 11, stack: stack(frames), script: Default::default() }];
+        let crashes = vec![Crash { signal: 11, stack: stack(frames), python_stack: Default::default() }];
         Observation { crashes, ..run(139, &until_failure(calls, 0)) }
     };
     let repeats = |finding: &Finding, again: &Observation| {

@@ -11,13 +11,13 @@ use crate::common::{LINE, plan, run};
 fn serving(requests: &[impl AsRef<str>]) -> Observation {
     let recovery = Some(Recovery { works: true, ..Recovery::default() });
     let mut server =
-        ServerRun { ready_after: Some(0.1), requests: requests.len(), recovery, ..ServerRun::default() };
+        ServerRun { ready_after: Some(0.1), request_count: requests.len(), recovery, ..ServerRun::default() };
     let mut calls = Vec::new();
     for request in requests {
         let start = calls.len() as u64 * LINE;
         calls.extend(request.as_ref().trim_start_matches('x').split_whitespace());
         if request.as_ref().starts_with('x') {
-            server.failed += 1;
+            server.failure_count += 1;
         } else {
             server.served.push(start..calls.len() as u64 * LINE);
         }

@@ -23,7 +23,7 @@ fn stopped(limit: Limit, calls: &str) -> Observation {
 
 fn crashed(frames: &str) -> Observation {
     Observation {
-        crashes: vec![Crash { signal: 11, stack: stack(frames), script: Default::default() }],
+        crashes: vec![Crash { signal: 11, stack: stack(frames), python_stack: Default::default() }],
         ..run(139, FAILED)
     }
 }

@@ -1,4 +1,7 @@
-//! The part of the request state machine that handles the load plans `repeated` and `parallel`.
+//! The part of the request state machine that handles the *load* plans, which fail no call.
+//!
+//! `repeated` sends many requests in a row, to expose leaks. `parallel` sends batches of concurrent requests,
+//! to expose races.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -9,8 +12,8 @@ use super::{Phase, Requests, Response, Step};
 
 /// The initial number of requests under `repeated`.
 const INITIAL_REPEATS: usize = 30;
-/// While the server keeps accumulating resources, the number of requests is tripled up to this maximum. That
-/// gives a large pool the chance to level off, which a leak never does.
+/// While the server keeps accumulating resources, the number of requests is tripled, up to this maximum. A
+/// large pool then has the chance to level off, whereas a leak keeps growing.
 const MAX_REPEATS: usize = 9 * INITIAL_REPEATS;
 /// The number of requests is only tripled a second time if the additional requests take less than this time.
 const MAX_LAST_STAGE_TIME: Duration = Duration::from_secs(30);
@@ -52,13 +55,14 @@ impl Requests {
     /// long.
     pub(in crate::trial) fn extend_load(&mut self, now: Duration) {
         // The first success only showed that the server is ready, and isn't part of the load.
-        let sent = self.consecutive_successes - 1;
+        let sent_count = self.consecutive_successes - 1;
         let elapsed =
             now.saturating_sub(Duration::from_secs_f64(self.server.ready_after.unwrap_or_default()));
 
-        let is_affordable = sent == INITIAL_REPEATS || 2 * elapsed < MAX_LAST_STAGE_TIME;
+        // Tripling adds twice as many requests as were sent, so it takes about twice the time so far.
+        let is_affordable = sent_count == INITIAL_REPEATS || 2 * elapsed < MAX_LAST_STAGE_TIME;
         if self.server.exit.is_none() && is_affordable {
-            self.phase = Phase::Repeating { total: 3 * sent };
+            self.phase = Phase::Repeating { total: 3 * sent_count };
         }
     }
 
@@ -76,6 +80,7 @@ impl Requests {
             return Phase::Repeating { total };
         }
 
+        // The load is over, unless the caller finds a leak and calls `extend_load`.
         if total < MAX_REPEATS {
             self.pending_step = Some(Step::LookForLeak);
         }
@@ -92,7 +97,7 @@ impl Requests {
         }
     }
 
-    /// Ends a load plan. If its last request failed, that request is recorded for the evaluator.
+    /// Ends a load plan. If its last request failed, that request is recorded as evidence.
     pub(super) fn end_load(&mut self, response: &Response) -> Phase {
         if self.consecutive_successes == 0 {
             self.server.latest_failures.push(response.to_failed_request());

@@ -3,6 +3,9 @@
 //! This is a state machine without I/O or a clock. The caller executes the [`Step`] that [`Requests::next`]
 //! returns, and passes the outcome of each request to [`Requests::record`]. All times count from the server's
 //! start.
+//!
+//! A *request* is one execution of the user's command. A *baseline* is a run without a fault. In a run with a
+//! fault, requests are sent until the fault fires, and then until the server has recovered or time runs out.
 
 mod load;
 #[cfg(test)]
@@ -21,8 +24,8 @@ pub(crate) use self::load::load_request_count;
 const REQUIRED_SUCCESSES: usize = 3;
 /// The number of requests that are sent during an outage, after the request that triggered it.
 pub(super) const REQUESTS_DURING_OUTAGE: usize = 2;
-/// The minimum number of failed requests before a server counts as down. Each session in a pool may fail
-/// once.
+/// The minimum number of failed requests before a server counts as down. A correct server with a session pool
+/// may fail one request for each of its lost sessions.
 const MIN_FAILURES: usize = 10;
 /// The lower minimum that replaces [`MIN_FAILURES`] if requests fail slowly.
 const MIN_SLOW_FAILURES: usize = 3;
@@ -32,7 +35,7 @@ const SUSPICIOUS_FAILURES: usize = 5;
 const SUSPICIOUS_TIME: Duration = Duration::from_secs(2);
 /// The minimum time between two diagnoses, each of which parses the whole recording.
 const MIN_DIAGNOSIS_INTERVAL: Duration = Duration::from_millis(500);
-/// The number of most recent failed requests that the evaluator searches for a recurring error.
+/// The number of most recent failed requests that are kept, to be searched for a recurring error.
 const COMPARED_FAILURES: usize = 3;
 /// The delay after the first failed request. It grows by [`RETRY_DELAY_FACTOR`] after each further failure.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(10);
@@ -120,10 +123,11 @@ enum Phase {
     Recovering(RecoveryWait),
     /// A load plan is waiting for the server to become ready.
     Starting(Load),
-    /// Requests are sent one after the other, until `total` have followed the first.
+    /// Requests are sent one after the other, until `total` of them have followed the first success.
     Repeating {
         total: usize,
     },
+    /// Batches of concurrent requests are sent.
     Overlapping {
         batches_left: usize,
     },
@@ -198,6 +202,7 @@ impl Requests {
             Phase::Baseline => self.advance_baseline(is_past_timeout),
 
             Phase::BeforeFault if response.has_fault_fired => self.on_fault_fired(response),
+            // Give up if the server doesn't make the call that the fault targets.
             Phase::BeforeFault if self.consecutive_successes > REQUIRED_SUCCESSES || is_past_timeout => {
                 Phase::Done
             }
@@ -225,7 +230,7 @@ impl Requests {
 
     fn update_statistics(&mut self, response: &Response) {
         let server = &mut self.server;
-        server.requests += 1;
+        server.request_count += 1;
         server.exit = response.server_exit;
 
         if response.exit != Exit::Code(0) {
@@ -234,7 +239,7 @@ impl Requests {
                 self.retry_delay.mul_f64(RETRY_DELAY_FACTOR).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
             // Requests are expected to fail while the server is still starting.
             if server.ready_after.is_some() {
-                server.failed += 1;
+                server.failure_count += 1;
             }
             return;
         }
@@ -250,7 +255,7 @@ impl Requests {
     }
 
     fn advance_baseline(&mut self, is_past_timeout: bool) -> Phase {
-        if self.server.failed > 0 {
+        if self.server.failure_count > 0 {
             return Phase::Done;
         }
 
@@ -293,6 +298,7 @@ impl Requests {
 
     fn start_recovery_wait(&mut self, now: Duration) {
         let mut grace_until = now + self.failure.map(FailureSpec::duration).unwrap_or_default();
+        // If the fault hit the server's startup, also allow time for it to start.
         if self.server.ready_after.is_none() {
             grace_until += 3 * self.times.baseline_startup;
         }
@@ -306,7 +312,7 @@ impl Requests {
     fn advance_recovery(&mut self, mut wait: RecoveryWait, response: &Response) -> Phase {
         let now = response.time.end;
         let recovery = self.server.recovery.get_or_insert_default();
-        recovery.requests += 1;
+        recovery.request_count += 1;
         recovery.works = self.consecutive_successes == REQUIRED_SUCCESSES;
         // The recovery time ends with the first success of the series that proves the recovery.
         if self.consecutive_successes <= 1 {
@@ -316,8 +322,8 @@ impl Requests {
             return if recovery.works { Phase::Done } else { Phase::Recovering(wait) };
         }
 
-        recovery.failed += 1;
-        let failures = recovery.failed;
+        recovery.failure_count += 1;
+        let failure_count = recovery.failure_count;
         if now < wait.grace_until {
             return Phase::Recovering(wait);
         }
@@ -327,7 +333,7 @@ impl Requests {
         latest.push(response.to_failed_request());
         latest.drain(..latest.len().saturating_sub(COMPARED_FAILURES));
 
-        if self.stays_down(&wait, failures, response) {
+        if self.stays_down(&wait, failure_count, response) {
             return Phase::Done;
         }
         if wait.is_suspicious(response) && now >= wait.next_diagnosis {
@@ -337,20 +343,22 @@ impl Requests {
         Phase::Recovering(wait)
     }
 
-    /// Decides after a failed request whether to give up on the server. Both the recovery time must be over,
-    /// and enough requests must have failed.
-    fn stays_down(&self, wait: &RecoveryWait, failures: usize, response: &Response) -> bool {
+    /// Decides after a failed request whether to give up on the server. The time for a recovery must be over.
+    /// In addition, enough requests must have failed, or this one must have timed out.
+    fn stays_down(&self, wait: &RecoveryWait, failure_count: usize, response: &Response) -> bool {
         let Range { start: sent_at, end: now } = response.time;
         let deadline = wait.grace_until + self.times.recovery;
         if now <= deadline {
             return false;
         }
 
-        // A slow request that makes no calls can't be working through the dead sessions of a pool.
+        // Slow failures need a lower minimum, or the wait would take too long. A slow request without calls
+        // also can't be working through the dead sessions of a pool, which is the reason for the higher
+        // minimum.
         let is_slow = now > deadline + self.times.timeout
             || (response.calls.is_empty() && now - sent_at > SUSPICIOUS_TIME);
         let min_failures = if is_slow { MIN_SLOW_FAILURES } else { MIN_FAILURES };
-        failures >= min_failures || response.exit.is_stopped()
+        failure_count >= min_failures || response.exit.is_stopped()
     }
 }
 

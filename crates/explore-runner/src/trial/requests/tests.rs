@@ -35,7 +35,7 @@ fn play(failure: Option<FailureKind>, server: impl Fn(u64, f64) -> (Exit, f64)) 
         };
         match step {
             Step::Send { delay, timeout } => {
-                let number = requests.server.requests as u64 + 1;
+                let number = requests.server.request_count as u64 + 1;
                 let sent = now + delay;
                 let (exit, seconds) = server(number, sent.as_secs_f64());
                 now = sent + Duration::from_secs_f64(seconds).min(timeout);
@@ -73,8 +73,8 @@ impl Played {
 #[test]
 fn baseline_waits_for_the_start_and_ends_at_a_later_failure() {
     let late = play(None, |_, now| (if now < 4.0 { FAILED } else { OK }, 0.01));
-    assert!(late.server.failed == 0 && late.time_of(Step::ListObjects) > Some(4.0));
-    assert_eq!(play(None, |number, _| (if number == 2 { FAILED } else { OK }, 0.01)).server.requests, 2);
+    assert!(late.server.failure_count == 0 && late.time_of(Step::ListObjects) > Some(4.0));
+    assert_eq!(play(None, |number, _| (if number == 2 { FAILED } else { OK }, 0.01)).server.request_count, 2);
     assert_eq!(play(None, |_, _| (FAILED, 0.01)).time_of(Step::Stop).map(f64::floor), Some(15.0));
 }
 
@@ -134,7 +134,7 @@ fn hang_and_exit_end_the_run() {
     let requests = |later| {
         play(Some(FailureKind::Error), |number, _| if number > 1 { later } else { (OK, 0.01) })
             .server
-            .requests
+            .request_count
     };
     assert_eq!([(OK, 99.0), (Exit::Signal(11), 0.01)].map(requests), [3, 2]);
 }
@@ -147,7 +147,7 @@ fn success_despite_a_single_fault_is_checked() {
 
 #[test]
 fn growing_server_gets_more_requests_if_they_are_quick() {
-    let requests = |seconds| play(Some(FailureKind::Repeated), |_, _| (OK, seconds)).server.requests;
+    let requests = |seconds| play(Some(FailureKind::Repeated), |_, _| (OK, seconds)).server.request_count;
     assert_eq!([0.01, 1.0].map(requests), [271, 91]);
 }
 
@@ -158,7 +158,7 @@ fn failed_overlap_is_followed_by_one_single_request() {
             (if number == failing { FAILED } else { OK }, 0.01)
         });
         let together = played.steps.iter().filter(|(step, _)| matches!(step, Step::SendConcurrently { .. }));
-        (together.count(), played.server.requests)
+        (together.count(), played.server.request_count)
     };
     assert_eq!([0, 3].map(sent), [(5, 6), (2, 4)]);
 }

@@ -1,5 +1,5 @@
-//! Renders the coverage section: the functions and mechanisms that the command uses, and which were never
-//! tried.
+//! Renders the coverage section: the functions and mechanisms that the command uses, and how many runs
+//! injected a fault into each.
 
 use strongroom_text::format::pluralize;
 
@@ -15,9 +15,9 @@ pub(super) fn coverage(coverage: &Coverage) -> String {
 
     let unused = match unused_functions.len() {
         0 => String::new(),
-        number => format!(
+        count => format!(
             "<div class=\"card\"><details><summary>{} that the command never calls</summary><ul class=\"inline\">{}</ul></details></div>",
-            pluralize(number, "function"),
+            pluralize(count, "function"),
             render_each(unused_functions, |name| format!("<li>{}</li>", code(name))),
         ),
     };
@@ -41,6 +41,7 @@ fn usage_table(title: &str, list: &[Usage]) -> String {
         let runs = if usage.is_untried() {
             "<span class=\"chip warn\">never tried</span>".to_owned()
         } else if usage.runs == 0 {
+            // `is_untried` is false without any run only if no fault can hit the function.
             "<span class=\"quiet\">no plan can fail it</span>".to_owned()
         } else {
             usage.runs.to_string()

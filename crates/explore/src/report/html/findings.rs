@@ -14,14 +14,15 @@ use crate::report::phrases::{UNCONFIRMED, reason_or_meaning};
 use crate::report::run_status::{RunEntry, RunStatus};
 use crate::report::{Finding, Report};
 
-/// The maximum number of further runs that a card lists openly. A longer list is collapsed.
+/// The maximum number of other runs that a finding's card shows at once. A longer list is collapsed.
 const MAX_LISTED_RUNS: usize = 8;
 
 /// Returns the section's content, or the empty string if there are no findings.
 pub(super) fn findings(report: &Report, runs: &[RunEntry]) -> String {
     let numbered = report.findings.iter().zip(1..);
     let cards = render_each(numbered.clone(), |(finding, number)| card(report, runs, finding, number));
-    if report.findings.len() < 2 {
+    let needs_overview = report.findings.len() > 1;
+    if !needs_overview {
         return cards;
     }
 
@@ -69,7 +70,8 @@ fn card(report: &Report, runs: &[RunEntry], finding: &Finding, number: usize) ->
     )
 }
 
-/// Returns the notice on a known or unconfirmed finding, or the empty string for a new finding.
+/// Returns the notice that explains why a finding doesn't fail the exploration: the user has accepted it, or
+/// it hasn't been reproduced. Returns the empty string for any other finding.
 fn exemption_notice(report: &Report, finding: &Finding) -> String {
     match &finding.known {
         Some(reason) => {
@@ -87,7 +89,7 @@ fn exemption_notice(report: &Report, finding: &Finding) -> String {
 /// Returns the suggested fix, with the matching section of the manual in a collapsed element.
 fn fix_item(finding: &Finding) -> String {
     // Splitting at the code fences yields prose at even indexes and code at odd indexes. The first line of a
-    // code block names its language.
+    // code block is skipped, because it only names the language.
     let parts = guide_section(&finding.remedy_link).unwrap_or_default().split("```").enumerate();
     let examples = render_each(parts, |(index, part)| match index % 2 {
         0 => render_each(part.trim().split("\n\n"), markdown_paragraph),
@@ -108,6 +110,7 @@ fn markdown_paragraph(markdown: &str) -> String {
         LazyLock::new(|| Regex::new(r"\[([^]]*)\]\([^)]*\)").expect("a valid pattern"));
 
     let text = LINK.replace_all(markdown, "$1").replace('\n', " ").replace("**", "");
+    // Splitting at the backticks yields prose at even indexes and code at odd indexes.
     let html = render_each(text.split('`').enumerate(), |(index, part)| match index % 2 {
         0 => Escaped(part).to_string(),
         _ => code(part),
@@ -115,7 +118,7 @@ fn markdown_paragraph(markdown: &str) -> String {
     format!("<p>{html}</p>")
 }
 
-/// Returns links to the runs that expose a finding besides its example.
+/// Returns a `<dl>` item with links to a finding's runs other than the one that the card shows.
 fn other_runs_item(entries: &[&RunEntry]) -> String {
     let items = render_each(entries, |entry| format!("<li>{}</li>", run_link(entry)));
     let links = format!("<ul class=\"inline\">{items}</ul>");
@@ -123,8 +126,8 @@ fn other_runs_item(entries: &[&RunEntry]) -> String {
     match entries.len() {
         0 => String::new(),
         1..=MAX_LISTED_RUNS => format!("<dt>Also with</dt><dd>{links}</dd>"),
-        number => format!(
-            "<dt>Also with</dt><dd><details><summary>{number} other plans</summary>{links}</details></dd>"
+        count => format!(
+            "<dt>Also with</dt><dd><details><summary>{count} other plans</summary>{links}</details></dd>"
         ),
     }
 }

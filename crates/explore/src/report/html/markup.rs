@@ -18,6 +18,7 @@ impl Display for Escaped<'_> {
                 '<' => f.write_str("&lt;")?,
                 '>' => f.write_str("&gt;")?,
                 '"' => f.write_str("&quot;")?,
+                // Control characters and invisible characters are shown as Rust-style escapes.
                 _ if character != '\t' && is_hidden(character) => character.escape_default().fmt(f)?,
                 _ => f.write_char(character)?,
             }
@@ -36,7 +37,7 @@ pub(super) fn code(text: &str) -> String {
     format!("<code>{}</code>", Escaped(text))
 }
 
-/// Returns a secondary text in small print, with a leading space.
+/// Returns secondary text in small print, with a leading space.
 pub(super) fn small(text: &str) -> String {
     format!(" <small>{}</small>", Escaped(text))
 }
@@ -65,6 +66,7 @@ pub(super) fn to_sentence(clause: &str) -> String {
 
 /// Returns a sentence that explains a result.
 pub(super) fn result_meaning(result: RunResult, status: RunStatus) -> String {
+    // The usual meaning of `error` says that nothing is wrong, which doesn't fit a run with any other status.
     if result == RunResult::Error && status != RunStatus::CleanError {
         return "The command fails cleanly, but it should have succeeded.".to_owned();
     }
@@ -82,8 +84,8 @@ pub(super) const fn color_class(status: RunStatus) -> &'static str {
     }
 }
 
-/// Returns the label for a result. The harmless result `error` is labeled `clean error`, to distinguish it
-/// from the injected failure that is also named `error`.
+/// Returns the label for a result. If the result `error` is no finding, it's labeled `clean error`, to
+/// distinguish it from the injected failure that is also named `error`.
 pub(super) const fn result_label(result: RunResult, status: RunStatus) -> &'static str {
     match status {
         RunStatus::CleanError => "clean error",
@@ -113,7 +115,8 @@ pub(super) fn run_link(entry: &RunEntry) -> String {
     format!("<a href=\"#run-{}\">{}</a>", entry.index + 1, Escaped(&entry.run.plan.name))
 }
 
-/// Returns the markup for the mechanism and for the key of a plan's call, where it has them.
+/// Returns the markup for the mechanism and for the key of a plan's call. Either is omitted if the call has
+/// none.
 pub(super) fn mechanism_and_key(plan: &Plan) -> Vec<String> {
     let mechanism = plan.mechanism.as_deref().map(code);
     let key = plan.key.as_deref().map(|key| format!("key {}", code(key)));

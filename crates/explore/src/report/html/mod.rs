@@ -20,6 +20,7 @@ const STYLE: &str = include_str!("page.css");
 /// Returns the HTML page, with the verdict, the findings, the table of all runs, and the coverage.
 pub fn html(report: &Report) -> String {
     let runs = run_entries(report);
+    // Each section has an element ID, a title and its content. Sections without content are omitted.
     let sections = [
         ("findings", "Findings", findings::findings(report, &runs)),
         ("runs", "All runs", table::table(report, &runs)),
@@ -45,14 +46,14 @@ pub fn html(report: &Report) -> String {
 <body>
 <header><h1>Strongroom <span>explore</span></h1><nav aria-label="Sections">{links}</nav></header>
 <main>
-{verdict}{sections}{details}</main>
+{verdict}{sections}{panels}</main>
 <footer>The directory {out} has this report as JSON and JUnit XML, and the files of each finding.</footer>
 </body>
 </html>
 "#,
         command = Escaped(&report.command),
         verdict = verdict::verdict(report, &runs),
-        details = run::panels(report, &runs),
+        panels = run::panels(report, &runs),
         out = code(&report.out),
     )
 }

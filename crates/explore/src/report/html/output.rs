@@ -1,4 +1,5 @@
-//! Renders a run's output side by side with the baseline's, and marks the lines that differ.
+//! Renders a run's output side by side with the output of the *baseline*, a run without a fault. Lines that
+//! differ are marked, and long stretches of other lines are collapsed.
 
 use super::markup::{Escaped, render_each};
 use crate::collections::{take_line, tally};
@@ -37,18 +38,20 @@ pub(super) fn comparison(faulty: &CapturedOutput, baseline: Option<&CapturedOutp
 
 /// Returns both streams of an output, without marks.
 pub(super) fn plain_output(output: &CapturedOutput) -> String {
+    // An output has no differences from itself, so the element's name is never used.
     marked_output(output, output, "ins")
 }
 
-/// Returns both streams of `output`. Each line that is missing from `other` is wrapped in the element `mark`.
-fn marked_output(output: &CapturedOutput, other: &CapturedOutput, mark: &str) -> String {
+/// Returns both streams of `output`. Each line that is missing from `other` is wrapped in an HTML element
+/// with the name `mark_tag`.
+fn marked_output(output: &CapturedOutput, other: &CapturedOutput, mark_tag: &str) -> String {
     let streams = [
         ("standard output", &output.stdout, &other.stdout),
         ("standard error", &output.stderr, &other.stderr),
     ];
 
     let html = render_each(streams.iter().filter(|(_, text, _)| !text.is_empty()), |(name, text, other)| {
-        format!("<p>{name}</p>{}", render_stream(&mark_lines(text, other), mark))
+        format!("<p>{name}</p>{}", render_stream(&mark_lines(text, other), mark_tag))
     });
     format!("<div class=\"box output\">{}</div>", if html.is_empty() { "<p>no output</p>" } else { &html })
 }
@@ -61,15 +64,15 @@ fn mark_lines<'a>(text: &'a str, other: &str) -> Vec<Line<'a>> {
 }
 
 /// Renders the lines of one stream, and collapses the stretches between the visible lines.
-fn render_stream(lines: &[Line], mark: &str) -> String {
+fn render_stream(lines: &[Line], mark_tag: &str) -> String {
     let mut html = String::new();
-    let mut next = 0;
+    let mut first_unrendered = 0;
 
-    // The last line is always visible, so no hidden lines remain after the loop.
+    // The last line is always visible, so the loop leaves no collapsed lines over at the end.
     for index in visible_indexes(lines) {
-        html += &render_collapsed(&lines[next..index], mark);
-        html += &render_lines(&lines[index..=index], mark);
-        next = index + 1;
+        html += &render_collapsed(&lines[first_unrendered..index], mark_tag);
+        html += &render_lines(&lines[index..=index], mark_tag);
+        first_unrendered = index + 1;
     }
     html
 }
@@ -93,8 +96,8 @@ fn is_context(lines: &[Line], index: usize) -> bool {
 }
 
 /// Renders lines inside a collapsed element, unless there are too few for that to be worthwhile.
-fn render_collapsed(lines: &[Line], mark: &str) -> String {
-    let html = render_lines(lines, mark);
+fn render_collapsed(lines: &[Line], mark_tag: &str) -> String {
+    let html = render_lines(lines, mark_tag);
     if lines.len() < MIN_COLLAPSED_LINES {
         return html;
     }
@@ -106,9 +109,9 @@ fn render_collapsed(lines: &[Line], mark: &str) -> String {
     format!("<details><summary>{} more lines{marked}</summary>{html}</details>", lines.len())
 }
 
-fn render_lines(lines: &[Line], mark: &str) -> String {
+fn render_lines(lines: &[Line], mark_tag: &str) -> String {
     render_each(lines, |line| {
-        let element = if line.is_marked { mark } else { "samp" };
+        let element = if line.is_marked { mark_tag } else { "samp" };
         format!("<{element}>{}</{element}>", Escaped(line.text))
     })
 }

@@ -1,4 +1,5 @@
-//! Renders the details of one run, for the card of a finding or for the panel that a table cell opens.
+//! Renders the details of one run. They appear on the card of a finding, and in the *panel*: an overlay that
+//! opens when the reader clicks the run in the table.
 
 use strongroom_text::format::{human_duration, pluralize};
 
@@ -11,15 +12,15 @@ use crate::recording::is_failure;
 use crate::report::phrases::fault_clause;
 use crate::report::run_status::{RunEntry, RunStatus};
 use crate::report::{CallSummary, Report, Run};
-use crate::{Plan, RunResult, Stack};
+use crate::{MAIN_CLUSTER, Plan, RunResult, Stack};
 
-/// The number of bytes that all panels together may spend on output and calls. Once the limit is reached,
-/// further panels show only the result and the plan.
+/// The maximum size of the output and calls in all panels together, in bytes. Once it's reached, further
+/// panels show only the result and the plan.
 const MAX_EVIDENCE_BYTES: usize = 3 << 20;
 
 /// Returns a hidden panel for each run. The style sheet shows the panel whose ID is in the URL's fragment.
 pub(super) fn panels(report: &Report, runs: &[RunEntry]) -> String {
-    // The worst runs come first, so that they get their evidence before the limit is reached.
+    // Render the worst runs first, so that they keep their output and calls if the size limit is reached.
     let mut entries: Vec<_> = runs.iter().collect();
     entries.sort_by_key(|entry| entry.status);
 
@@ -65,13 +66,14 @@ pub(super) fn description_items(run: &Run, reason: &str) -> String {
     )
 }
 
-/// Returns the mechanism, key, test and cluster of a plan's call in parentheses, where it has any of them.
+/// Returns the mechanism, key, test and cluster of a plan's call in parentheses, or the empty string if the
+/// call has none of them.
 fn call_context(plan: &Plan) -> String {
     let mut parts = mechanism_and_key(plan);
     if let Some(test) = &plan.test {
         parts.push(format!("test {}", code(test)));
     }
-    if plan.cluster > 0 {
+    if plan.cluster != MAIN_CLUSTER {
         parts.push(format!("cluster {}", plan.cluster));
     }
 
@@ -92,6 +94,7 @@ fn describe_exit(run: &Run) -> String {
 /// Returns a run's output, its calls around the fault, and its fault plan.
 pub(super) fn evidence(report: &Report, run: &Run, plan_text: &str) -> String {
     let detail = &run.detail;
+    // Without `--test`, the output of the run without a fault is stored under the empty name.
     let baseline = report.baseline.printed.get(run.plan.test.as_deref().unwrap_or_default());
 
     let mut html = comparison(&detail.printed, baseline);
@@ -148,6 +151,7 @@ fn plan_block(text: &str) -> String {
     format!("<h4>Fault plan</h4>{}", copyable(text.lines()))
 }
 
+/// Returns a table of some of a run's calls, with a row that counts the omitted calls in each gap.
 fn call_table(calls: &[CallSummary]) -> String {
     if calls.is_empty() {
         return String::new();

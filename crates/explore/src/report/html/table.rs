@@ -1,4 +1,7 @@
-//! Renders the table of all runs, with a row for each call and a column for each failure, and its legend.
+//! Renders the table of all runs, and its legend.
+//!
+//! The table has a row for each call and a column for each kind of failure. A cell has a *chip*, a small
+//! colored badge, for each plan that injects that failure into that call.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +11,7 @@ use super::markup::{
 };
 use crate::report::Report;
 use crate::report::run_status::{RunEntry, RunStatus};
-use crate::{FailureKind, Plan};
+use crate::{FailureKind, MAIN_CLUSTER, Plan};
 
 /// A plan with its run, or with `None` if the plan hasn't run.
 type PlanEntry<'a> = (&'a Plan, Option<&'a RunEntry<'a>>);
@@ -47,7 +50,7 @@ pub(super) fn legend(report: &Report, runs: &[RunEntry]) -> String {
         format!("<dt><b>{failure}</b></dt><dd>{}</dd>", to_sentence(failure.meaning()))
     });
     if failures.is_empty() {
-        return failures;
+        return String::new();
     }
 
     let results: BTreeSet<_> = runs.iter().map(|entry| (entry.status, entry.run.result)).collect();
@@ -77,7 +80,7 @@ fn planned_failures(report: &Report) -> BTreeSet<FailureKind> {
     report.runs.iter().map(|run| &run.plan).chain(&report.left).map(|plan| plan.failure).collect()
 }
 
-/// Returns the plans of each call, in the order in which the command makes the calls. No group is empty.
+/// Groups the plans by their call, in the order in which the command makes the calls. No group is empty.
 fn group_by_call<'a>(report: &'a Report, runs: &'a [RunEntry<'a>]) -> Vec<Vec<PlanEntry<'a>>> {
     let with_run = runs.iter().map(|entry| (&entry.run.plan, Some(entry)));
     let without_run = report.left.iter().map(|plan| (plan, None));
@@ -91,6 +94,8 @@ fn group_by_call<'a>(report: &'a Report, runs: &'a [RunEntry<'a>]) -> Vec<Vec<Pl
 
 /// Returns the rows of all calls, with a heading before the first call of each test.
 fn table_body(rows: &[Vec<PlanEntry>], columns: &BTreeSet<FailureKind>) -> String {
+    // The clusters that the command starts are numbered from 1. Their numbers are only shown if there are
+    // several.
     let has_several_clusters = rows.iter().flatten().any(|(plan, _)| plan.cluster > 1);
     let mut html = String::new();
     let mut previous_test = &None;
@@ -134,7 +139,7 @@ fn row_context(plan: &Plan, shows_cluster: bool) -> String {
     {
         parts.push(code(&format!("{}:{line}", caller.file_name())));
     }
-    if shows_cluster && plan.cluster > 0 {
+    if shows_cluster && plan.cluster != MAIN_CLUSTER {
         parts.push(format!("cluster {}", plan.cluster));
     }
 
@@ -153,13 +158,13 @@ fn cell(entries: &[PlanEntry], failure: FailureKind) -> String {
 }
 
 fn plan_chip(&(plan, entry): &PlanEntry) -> String {
-    let code = render_each(&plan.code, |code| small(code.trim_start_matches("CKR_")));
+    let return_code = render_each(&plan.code, |code| small(code.trim_start_matches("CKR_")));
     let Some(&RunEntry { index, run, finding, status }) = entry else {
-        return format!("<span class=\"chip left\">not run{code}</span>");
+        return format!("<span class=\"chip left\">not run{return_code}</span>");
     };
 
     format!(
-        "<a class=\"chip {color}\" id=\"cell-{number}\" href=\"#run-{number}\" title=\"{name}\">{finding}{label}{exemption}{code}</a>",
+        "<a class=\"chip {color}\" id=\"cell-{number}\" href=\"#run-{number}\" title=\"{name}\">{finding}{label}{exemption}{return_code}</a>",
         color = color_class(status),
         number = index + 1,
         name = Escaped(&plan.name),

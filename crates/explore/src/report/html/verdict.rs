@@ -1,4 +1,11 @@
 //! Renders the top of the page: the overall verdict, and the totals behind it.
+//!
+//! An exploration can have four kinds of gaps, which the page reports separately:
+//!
+//! - Plans that *haven't run*, because the exploration ended first ([`Report::left`]).
+//! - Runs that are *not reached*: the plan ran, but its fault didn't fire or its effect couldn't be observed.
+//! - *Untried* calls, which could have been given a fault but weren't ([`Report::untried_calls`]).
+//! - *Unreached* calls, which can't be given a fault at all ([`Report::unreached_calls`]).
 
 use strongroom_text::format::{human_duration, pluralize};
 
@@ -9,39 +16,59 @@ use crate::report::run_status::{RunEntry, RunStatus, count_by_status};
 /// Returns the card with the verdict, a description of the exploration, and a bar chart of the results.
 pub(super) fn verdict(report: &Report, runs: &[RunEntry]) -> String {
     let (color, headline) = color_and_headline(report, runs);
-    let server = render_each(&report.server, |server| format!("{} with the request ", code(server)));
-    let incomplete = render_each(report.incomplete_message(), |message| {
+    let incomplete_notice = render_each(report.incomplete_message(), |message| {
         format!("<p class=\"notice\"><b>Incomplete.</b> {message}</p>")
     });
 
-    let clauses = report.recovery_clause().into_iter().chain(report.untried_clause());
-    let details = render_each(clauses, |clause| format!(" {}", Escaped(&to_sentence(&clause))));
-
-    let baseline = &report.baseline;
     format!(
         "<section class=\"card verdict {color}\" aria-label=\"Verdict\">\n<p class=\"command\">{command}</p>\n\
          <p class=\"sentence\">{headline}</p>\n\
-         <p class=\"quiet\">Without a fault, the command takes {time} and makes {calls}{varies}. \
-         Strongroom ran it {times} more in {total}, each time with a plan that makes one of these calls fail.{details}{remarks}</p>\n\
-         {incomplete}{bar}</section>\n",
-        command = server + &code(&report.command),
+         <p class=\"quiet\">{description}{remarks}</p>\n\
+         {incomplete_notice}{bar}</section>\n",
+        command = explored_command(report),
         headline = Escaped(&headline),
-        time = human_duration(baseline.seconds),
-        calls = pluralize(baseline.calls, "call"),
-        varies = if baseline.same_calls { "" } else { ", but not the same ones each time" },
-        times = pluralize(runs.len(), "time"),
-        total = human_duration(report.seconds),
+        description = description(report, runs.len()),
         remarks = remarks_link(report),
         bar = bar_chart(report, runs),
     )
 }
 
+/// Returns the explored command. With `--server`, returns both the server and the request command.
+fn explored_command(report: &Report) -> String {
+    let command = code(&report.command);
+    match &report.server {
+        Some(server) => format!("{} with the request {command}", code(server)),
+        None => command,
+    }
+}
+
+/// Returns a few sentences on what the command does without a fault, and on what the exploration tried.
+fn description(report: &Report, run_count: usize) -> String {
+    let baseline = &report.baseline;
+    let mut html = format!(
+        "Without a fault, the command takes {} and makes {}",
+        human_duration(baseline.seconds),
+        pluralize(baseline.calls, "call"),
+    );
+    html += if baseline.same_calls { "." } else { ", but not the same ones each time." };
+
+    html += &format!(
+        " Strongroom ran it {} more in {}, each time with a plan that makes one of these calls fail.",
+        pluralize(run_count, "time"),
+        human_duration(report.seconds),
+    );
+    for clause in report.recovery_clause().into_iter().chain(report.untried_clause()) {
+        html += &format!(" {}", Escaped(&to_sentence(&clause)));
+    }
+    html
+}
+
 /// Returns a sentence that links to the hints and notes, or the empty string if there are none.
 fn remarks_link(report: &Report) -> String {
     let mut parts = Vec::new();
-    for (number, noun) in [(report.hint_details.len(), "hint"), (report.notes.len(), "note")] {
-        if number > 0 {
-            parts.push(pluralize(number, noun));
+    for (count, noun) in [(report.hint_details.len(), "hint"), (report.notes.len(), "note")] {
+        if count > 0 {
+            parts.push(pluralize(count, noun));
         }
     }
 
@@ -86,8 +113,8 @@ fn failure_headline(report: &Report, runs: &[RunEntry]) -> Option<String> {
 
 /// Returns the headline if the exploration has gaps, so that the absence of findings proves little.
 fn warning_headline(report: &Report, runs: &[RunEntry]) -> Option<String> {
-    let not_reached = count_runs(runs, RunStatus::NotReached);
-    if not_reached == runs.len() {
+    let not_reached_count = count_runs(runs, RunStatus::NotReached);
+    if not_reached_count == runs.len() {
         return Some("No fault has fired, so this report says nothing about the command.".to_owned());
     }
 
@@ -98,15 +125,16 @@ fn warning_headline(report: &Report, runs: &[RunEntry]) -> Option<String> {
     }
 
     let no_findings = no_findings_phrase(report);
-    let reached = pluralize(runs.len() - not_reached, "run");
+    let evaluated_runs = pluralize(runs.len() - not_reached_count, "run");
     if !report.complete {
-        return Some(format!("{no_findings} in {reached} so far, but the exploration is incomplete."));
+        return Some(format!("{no_findings} in {evaluated_runs} so far, but the exploration is incomplete."));
     }
-    if let Some(unreached) = report.unreached_message() {
-        return Some(format!("{no_findings} in {reached}. {unreached}"));
+    if let Some(unreached_calls) = report.unreached_message() {
+        return Some(format!("{no_findings} in {evaluated_runs}. {unreached_calls}"));
     }
-    if not_reached > 0 {
-        return Some(format!("{no_findings} in {reached}. Not tried: {}.", pluralize(not_reached, "plan")));
+    if not_reached_count > 0 {
+        let plans = pluralize(not_reached_count, "plan");
+        return Some(format!("{no_findings} in {evaluated_runs}. Not tried: {plans}."));
     }
     None
 }
@@ -148,8 +176,8 @@ fn count_runs(runs: &[RunEntry], status: RunStatus) -> usize {
 /// Returns a stacked bar with one segment for each status, followed by the labels of the segments.
 fn bar_chart(report: &Report, runs: &[RunEntry]) -> String {
     let mut segments = Vec::new();
-    for (status, runs) in count_by_status(runs) {
-        segments.push((color_class(status), runs, status.describe(runs)));
+    for (status, count) in count_by_status(runs) {
+        segments.push((color_class(status), count, status.describe(count)));
     }
     if !report.left.is_empty() {
         segments.push(("left", report.left.len(), format!("{} not run", report.left.len())));
@@ -158,8 +186,8 @@ fn bar_chart(report: &Report, runs: &[RunEntry]) -> String {
         return String::new();
     }
 
-    let bar = render_each(&segments, |(color, runs, _)| {
-        format!("<span class=\"{color}\" style=\"flex-grow:{runs}\"></span>")
+    let bar = render_each(&segments, |(color, count, _)| {
+        format!("<span class=\"{color}\" style=\"flex-grow:{count}\"></span>")
     });
     let labels = render_each(&segments, |(color, _, label)| format!("<li class=\"{color}\">{label}</li>"));
     format!("<div class=\"bar\" aria-hidden=\"true\">{bar}</div>\n<ul class=\"parts\">{labels}</ul>\n")

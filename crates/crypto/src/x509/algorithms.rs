@@ -4,7 +4,7 @@
 use strongroom_model::{Hash, MechanismType};
 use x509_cert::der::asn1::ObjectIdentifier;
 
-/// A signature scheme, which forms a [`SignatureAlgorithm`] together with a hash function.
+/// A signature scheme. Combining a scheme with a hash function yields a [`SignatureAlgorithm`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SignatureScheme {
     /// RSASSA-PKCS1-v1_5.
@@ -30,8 +30,8 @@ pub struct SignatureAlgorithm {
     pub mechanism: MechanismType,
 }
 
-/// All supported algorithms. DSA is deliberately missing, because validating one DSA key would take a tenth
-/// of a second.
+/// All supported algorithms. DSA is deliberately omitted, because validating the DSA key in a certificate or
+/// a request would take a tenth of a second.
 #[rustfmt::skip]
 static ALGORITHMS: [SignatureAlgorithm; 15] = {
     use Hash::{Sha1, Sha224, Sha256, Sha384, Sha512};

@@ -1,5 +1,5 @@
-//! The requirements for a CA certificate in TLS. They apply both to the CAs that certify a cluster and to the
-//! trust anchors for its clients.
+//! The requirements for a CA certificate in TLS. They apply both to the CAs that issue a cluster's own
+//! certificate, and to the CAs whose client certificates a cluster accepts (its trust anchors).
 
 use std::fmt;
 
@@ -35,8 +35,10 @@ pub enum AuthorityError {
     Signature(Error),
 }
 
-/// Checks that a certificate is acceptable as a CA. If there is an `issuer`, also verifies its signature. For
-/// a root CA, the issuer is the certificate itself. The caller must check the validity period.
+/// Checks that a certificate is acceptable as a CA. If `issuer` is given, also verifies that the issuer has
+/// signed the certificate. For a root CA, the issuer is the certificate itself.
+///
+/// The validity period isn't checked, so the caller must do that.
 ///
 /// # Errors
 ///
@@ -44,6 +46,8 @@ pub enum AuthorityError {
 pub fn check_authority(authority: &Certificate, issuer: Option<&Certificate>) -> Result<(), AuthorityError> {
     check_key(authority)?;
 
+    // A certificate without any extensions, such as an X.509 version 1 certificate, has no way to mark itself
+    // as a CA. BasicConstraints are therefore required only if there are extensions.
     if authority.has_extensions() && authority.is_authority() != Some(true) {
         return Err(AuthorityError::NotAuthority);
     }

@@ -1,4 +1,4 @@
-//! Parses X.509 certificates, and gives access to the fields that Strongroom needs.
+//! Parses X.509 certificates, and provides the fields that Strongroom needs.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ use super::{PemKind, from_pem, to_pem};
 use crate::{Key, digest, from_public_key_info};
 
 /// The maximum length of a DER-encoded certificate in bytes.
-pub const MAX_CERTIFICATE: usize = 16 * 1024;
+pub const MAX_CERTIFICATE_LEN: usize = 16 * 1024;
 
 /// A parsed X.509 certificate.
 ///
@@ -22,8 +22,8 @@ pub const MAX_CERTIFICATE: usize = 16 * 1024;
 #[derive(Clone)]
 pub struct Certificate {
     der: Vec<u8>,
-    /// The TBSCertificate, in the original bytes that the signature covers.
-    signed: Vec<u8>,
+    /// The TBSCertificate in its original encoding, which is what the signature covers.
+    signed_bytes: Vec<u8>,
     parsed: x509_cert::Certificate,
 }
 
@@ -31,11 +31,11 @@ impl Certificate {
     /// Parses a DER-encoded certificate.
     ///
     /// # Errors
-    /// `ARGUMENTS_BAD` if the certificate is malformed or longer than [`MAX_CERTIFICATE`].
+    /// `ARGUMENTS_BAD` if the certificate is malformed or longer than [`MAX_CERTIFICATE_LEN`].
     pub fn from_der(der: &[u8]) -> Result<Self> {
-        if der.len() > MAX_CERTIFICATE {
+        if der.len() > MAX_CERTIFICATE_LEN {
             return Err(invalid(format!(
-                "has {} bytes, and a certificate no more than {MAX_CERTIFICATE}",
+                "has {} bytes, and a certificate no more than {MAX_CERTIFICATE_LEN}",
                 der.len()
             )));
         }
@@ -44,10 +44,11 @@ impl Certificate {
         if parsed.signature_algorithm() != parsed.tbs_certificate().signature() {
             return Err(invalid("names two algorithms for its signature"));
         }
-        let signed = signed_bytes(der).map_err(malformed)?;
+        let signed_bytes = extract_signed_bytes(der).map_err(malformed)?;
 
-        // Malformed extensions are rejected here, so that reading them later can't fail.
-        let certificate = Self { der: der.to_vec(), signed, parsed };
+        // Both extensions are parsed once here, only to reject malformed ones. `is_authority` and
+        // `may_sign_certificates` can then ignore parsing errors.
+        let certificate = Self { der: der.to_vec(), signed_bytes, parsed };
         certificate.basic_constraints()?;
         certificate.key_usage()?;
         Ok(certificate)
@@ -123,20 +124,21 @@ impl Certificate {
         Ok((key_type, key))
     }
 
-    /// Returns the attributes of a PKCS#11 object for the certificate. They include the subject, the issuer
-    /// and the serial number, because Java builds chains by subject and issuer, and NSS finds a certificate
-    /// by issuer and serial number.
+    /// Returns the attributes of a PKCS#11 object for the certificate.
+    ///
+    /// The subject, the issuer and the serial number are included for clients that search by them. Java
+    /// builds chains by subject and issuer, and NSS finds a certificate by issuer and serial number.
     pub fn attributes(&self) -> Attributes {
         const ENCODABLE: &str = "a part of a parsed certificate can be encoded";
-        let signed = self.parsed.tbs_certificate();
+        let tbs = self.parsed.tbs_certificate();
 
         Attributes::new()
             .with(A::CLASS, ObjectClass::Certificate.to_ck())
             .with(A::CERTIFICATE_TYPE, ck::CKC_X_509)
             .with(A::VALUE, self.der())
-            .with(A::SUBJECT, signed.subject().to_der().expect(ENCODABLE))
-            .with(A::ISSUER, signed.issuer().to_der().expect(ENCODABLE))
-            .with(A::SERIAL_NUMBER, signed.serial_number().to_der().expect(ENCODABLE))
+            .with(A::SUBJECT, tbs.subject().to_der().expect(ENCODABLE))
+            .with(A::ISSUER, tbs.issuer().to_der().expect(ENCODABLE))
+            .with(A::SERIAL_NUMBER, tbs.serial_number().to_der().expect(ENCODABLE))
     }
 
     /// Returns whether the certificate has any X.509 v3 extension.
@@ -169,11 +171,12 @@ impl Certificate {
     /// `MECHANISM_INVALID` for a weak or unknown algorithm, `SIGNATURE_INVALID`, and the errors of
     /// [`Self::public_key`] for the issuer's key.
     pub fn check_signature(&self, issuer: &Self) -> Result<()> {
+        // A BIT STRING that isn't a whole number of bytes becomes an empty signature, which fails to verify.
         let signature = self.parsed.signature().as_bytes().unwrap_or_default();
-        signature::check(
+        signature::verify_for_tls(
             &issuer.public_key_info()?,
             self.parsed.signature_algorithm(),
-            &self.signed,
+            &self.signed_bytes,
             signature,
         )
     }
@@ -212,7 +215,7 @@ impl PartialEq for Certificate {
 impl Eq for Certificate {}
 
 /// Returns the original bytes of a certificate's TBSCertificate, which is the first of its three fields.
-fn signed_bytes(certificate: &[u8]) -> der::Result<Vec<u8>> {
+fn extract_signed_bytes(certificate: &[u8]) -> der::Result<Vec<u8>> {
     SliceReader::new(certificate)?.sequence(|reader| {
         let signed = reader.tlv_bytes()?.to_vec();
         let _algorithm = reader.tlv_bytes()?;

@@ -142,15 +142,17 @@ struct Profile<'a> {
 }
 
 impl Profile<'_> {
-    /// Returns the extensions that restrict a certificate to TLS, and to certain names.
+    /// Returns the extensions that restrict a certificate to TLS servers or clients, and to certain names.
     fn tls_extensions(&self) -> der::Result<Vec<Extension>> {
         let mut extensions = Vec::new();
         match self.usage {
             Usage::Authority(_) | Usage::Any => {}
             Usage::ServerAuthority(names) => {
                 extensions.push(names.extension()?);
-                // Some verifiers reject a root certificate that has an extended key usage.
-                if self.subject != self.issuer {
+                // Only an intermediate CA is also restricted to server authentication. Some verifiers reject
+                // a root certificate that has an extended key usage.
+                let is_root = self.subject == self.issuer;
+                if !is_root {
                     extensions.push(self.extended_key_usage(SERVER_AUTH)?);
                 }
             }
@@ -278,7 +280,8 @@ fn general_name(name: &str) -> der::Result<GeneralName> {
 
 fn random_serial_number() -> der::Result<SerialNumber> {
     let mut bytes: [u8; 16] = random::bytes();
-    // With 01 as its two highest bits, the number is positive, and its encoding always has the same length.
+    // The two highest bits are set to 01. The 0 keeps the DER INTEGER positive without an extra byte, and the
+    // 1 prevents leading zeros, so every serial number is encoded in 16 bytes.
     bytes[0] = 0x40 | bytes[0] >> 2;
     SerialNumber::new(&bytes)
 }
@@ -286,7 +289,7 @@ fn random_serial_number() -> der::Result<SerialNumber> {
 fn to_time(unix_seconds: u64) -> Result<Time> {
     let time =
         GeneralizedTime::from_unix_duration(Duration::from_secs(unix_seconds)).map_err(creation_failed)?;
-    // The builder converts a time before 2050 to UTCTime, as RFC 5280 requires.
+    // RFC 5280 requires UTCTime for a time before 2050, but the builder does that conversion itself.
     Ok(Time::GeneralTime(time))
 }
 

@@ -15,7 +15,7 @@ mod tests;
 
 pub use algorithms::{SignatureAlgorithm, SignatureScheme};
 pub use authority::{AuthorityError, check_authority};
-pub use certificate::{Certificate, MAX_CERTIFICATE};
+pub use certificate::{Certificate, MAX_CERTIFICATE_LEN};
 pub use issue::{CertificateTemplate, Issuer, Usage, normalized_name, request};
 pub use name_constraints::PermittedNames;
 pub use pem::{PemKind, all_from_pem, from_pem, is_blank, to_pem};

@@ -14,8 +14,8 @@ use x509_cert::ext::pkix::name::GeneralName;
 
 use super::Certificate;
 
-/// The permitted subtrees of a CA. An empty set doesn't restrict its kind of name: without any domain, for
-/// example, all DNS names are permitted.
+/// The names for which a CA may issue certificates. An empty set imposes no restriction. If `domains` is
+/// empty, for example, all DNS names are permitted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PermittedNames {
     /// The permitted DNS names, each including its subdomains.
@@ -48,7 +48,8 @@ impl PermittedNames {
     }
 }
 
-/// Returns the subtree of all names under `base`. RFC 5280 allows no other values for the two distances.
+/// Returns the subtree of all names under `base`. RFC 5280 requires `minimum` to be 0 and `maximum` to be
+/// absent.
 const fn subtree(base: GeneralName) -> GeneralSubtree {
     GeneralSubtree { base, minimum: 0, maximum: None }
 }
@@ -60,6 +61,8 @@ fn encode_network(address: IpAddr, prefix_len: u8) -> Vec<u8> {
         IpAddr::V6(address) => address.octets().to_vec(),
     };
 
+    // The mask has its highest `prefix_len` bits set. For a prefix of 128 bits, the shift overflows, and the
+    // fallback sets all bits. IPv4 uses only the first 4 bytes of the mask.
     let mask = !u128::MAX.checked_shr(prefix_len.into()).unwrap_or(0);
     bytes.extend_from_slice(&mask.to_be_bytes()[..bytes.len()]);
     bytes

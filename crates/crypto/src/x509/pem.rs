@@ -1,5 +1,5 @@
 //! Reads and writes certificates and certificate requests in PEM (RFC 7468). Reading tolerates the changes
-//! that editors and mail programs make to such files.
+//! that editors and mail programs make to such files, such as rewrapped lines and surrounding text.
 
 use pem_rfc7468::{LineEnding, encode_string};
 use strongroom_model::{Error, Result, ReturnCode};
@@ -41,8 +41,8 @@ pub fn to_pem(kind: PemKind, der: &[u8]) -> String {
 
 /// Decodes the only PEM block of the given kind in `text`.
 ///
-/// Like OpenSSL, this function ignores any other text around the block. Several blocks of the kind are an
-/// error, because the caller needs exactly one and can't know which was meant.
+/// Like OpenSSL, this function ignores any text around the block. Several blocks of the given kind are an
+/// error, because it would be unclear which one the user meant.
 ///
 /// # Errors
 /// `ARGUMENTS_BAD`. The message has no subject ("is empty"), so that the caller can put the name of the file
@@ -72,6 +72,7 @@ pub fn all_from_pem(kind: PemKind, text: &str) -> Result<Vec<Vec<u8>>> {
         return matching.iter().map(|block| block.der().map(|der| der.to_vec()).map_err(invalid)).collect();
     }
 
+    // No block matches, so describe what the text contains instead.
     let problem = if let Some(block) = others.first() {
         let found: String = block.label().chars().take(MAX_QUOTED_LABEL_LEN).collect();
         format!("is a PEM block of {found:?}, not of {label:?}")
@@ -87,8 +88,8 @@ fn invalid(problem: impl ToString) -> Error {
     Error::new(ReturnCode::ARGUMENTS_BAD, problem.to_string())
 }
 
-/// Returns whether a character counts as blank space around a PEM block. Byte-order marks count too, because
-/// each of several concatenated files can start with one.
+/// Returns whether a character counts as whitespace around a PEM block. A byte-order mark counts too, even in
+/// the middle of the text, because each of several concatenated files can start with one.
 pub fn is_blank(character: char) -> bool {
     character.is_whitespace() || character == '\u{feff}'
 }

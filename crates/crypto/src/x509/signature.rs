@@ -10,7 +10,8 @@ use super::{SignatureAlgorithm, SignatureScheme};
 use crate::operations::one_shot::{Input, verify};
 use crate::{Key, from_public_key_info};
 
-/// The hashes that a TLS certificate may be signed with, each with the last arc of its object identifier.
+/// The hashes that a TLS certificate may be signed with. The number is the last arc of the hash's object
+/// identifier, 2.16.840.1.101.3.4.2.x.
 const STRONG_HASHES: [(Hash, u8); 3] = [(Hash::Sha256, 1), (Hash::Sha384, 2), (Hash::Sha512, 3)];
 
 /// Common algorithms that have no [`SignatureAlgorithm`], with the description that error messages use for
@@ -43,7 +44,7 @@ pub(super) fn signing_algorithm(key: &Key) -> Result<(AlgorithmIdentifierOwned, 
 /// certificates.
 ///
 /// `key_algorithm` and `algorithm` are each the content of an AlgorithmIdentifier, without tag and length.
-/// `key` is the signer's subjectPublicKey.
+/// `key` is the signer's subjectPublicKey, and `message` is the signed part of the certificate.
 pub fn is_valid_signature(
     key_algorithm: &[u8],
     key: &[u8],
@@ -53,7 +54,7 @@ pub fn is_valid_signature(
 ) -> bool {
     let Ok(signer) = encode_public_key_info(key_algorithm, key) else { return false };
     let Ok(algorithm) = decode_identifier(algorithm) else { return false };
-    check(&signer, &algorithm, message, signature).is_ok()
+    verify_for_tls(&signer, &algorithm, message, signature).is_ok()
 }
 
 fn encode_public_key_info(algorithm: &[u8], key: &[u8]) -> der::Result<Vec<u8>> {
@@ -66,12 +67,13 @@ fn decode_identifier(content: &[u8]) -> der::Result<AlgorithmIdentifierOwned> {
     AnyRef::new(Tag::Sequence, content)?.decode_as()
 }
 
-/// Verifies a signature with the public key in `signer`, which is a DER SubjectPublicKeyInfo.
+/// Verifies a signature with the public key in `signer`, which is a DER SubjectPublicKeyInfo. Accepts only
+/// the algorithms that are strong enough for TLS.
 ///
 /// # Errors
 /// `MECHANISM_INVALID` for a weak or unknown algorithm, `SIGNATURE_INVALID`, and the errors of
 /// [`from_public_key_info`].
-pub(super) fn check(
+pub(super) fn verify_for_tls(
     signer: &[u8],
     algorithm: &AlgorithmIdentifierOwned,
     message: &[u8],
@@ -85,6 +87,7 @@ pub(super) fn check(
     }
 
     let key = Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes)?;
+    // X.509 encodes an ECDSA signature in DER, but `verify` takes r and s concatenated.
     let raw_ecdsa;
     let signature = match &key {
         Key::EcPublic(key) => {
@@ -137,15 +140,18 @@ fn unsupported_algorithm(name: &str) -> Error {
     )
 }
 
-/// Returns the mechanism for the content of RSASSA-PSS-params, if it's one of the three encodings that TLS
-/// clients accept (CA/Browser Forum, Baseline Requirements, section 7.1.3.2.1). Those encodings use the same
-/// hash for the message and for MGF1, and a salt of that hash's length.
+/// Returns the mechanism for the content of RSASSA-PSS-params, or `None` if the parameters aren't acceptable.
+///
+/// TLS clients accept only three exact encodings (CA/Browser Forum, Baseline Requirements, section
+/// 7.1.3.2.1), so the parameters are compared with those instead of being parsed. Each encoding uses one hash
+/// for both the message and MGF1, and a salt of that hash's length.
 fn pss_mechanism(parameters: &[u8]) -> Option<Mechanism> {
     for (hash, last_arc) in STRONG_HASHES {
-        // The fields are [0] the hash, [1] MGF1 with the same hash, and [2] the length of the salt.
-        let identifier = format!("300d06096086480165030402{last_arc:02x}0500");
+        // The strings are DER in hex. `hash_id` is the hash's AlgorithmIdentifier. `encoded` has three
+        // fields: a0 is the hash, a1 is MGF1 with the same hash, and a2 is the length of the salt.
+        let hash_id = format!("300d06096086480165030402{last_arc:02x}0500");
         let salt = hash.len() as u32;
-        let encoded = format!("a00f{identifier}a11c301a06092a864886f70d010108{identifier}a2030201{salt:02x}");
+        let encoded = format!("a00f{hash_id}a11c301a06092a864886f70d010108{hash_id}a2030201{salt:02x}");
 
         if hex(parameters) == encoded {
             let kind = SignatureAlgorithm::find(SignatureScheme::Pss, hash)?.mechanism;
@@ -156,8 +162,9 @@ fn pss_mechanism(parameters: &[u8]) -> Option<Mechanism> {
 }
 
 /// Converts a DER ECDSA-Sig-Value (RFC 3279 section 2.2.3) to the format of [`crate::verify`]: r followed by
-/// s, each padded to the length of a curve order of `bits` bits. Returns `None` if the signature is
-/// malformed, or if a number is too long.
+/// s, each padded to the length of the curve's order. `bits` is the size of that order.
+///
+/// Returns `None` if the signature is malformed, or if r or s is too long.
 pub fn ecdsa_numbers(der: &[u8], bits: u32) -> Option<Blob> {
     let (r, s) = decode_ecdsa(der).ok()?;
 

@@ -1,12 +1,17 @@
-//! Seals records: encrypts and authenticates them for storage on disk and for transfer to other nodes.
+//! Seals records, which means encrypting and authenticating them. A record is any byte string that is stored
+//! on disk or sent to another node.
 //!
-//! The algorithm is XAES-256-GCM (<https://c2sp.org/XAES-256-GCM>). Each record has a random nonce of 24 bytes.
-//! CMAC derives a per-record key from the sealing key and the first half of the nonce (NIST SP 800-108r1
-//! section 4.1), and AES-256-GCM (NIST SP 800-38D) encrypts the record with that key and the second half.
+//! ```text
+//! version (1 byte) | nonce (24 bytes) | ciphertext | tag (16 bytes)
+//! ```
+//!
+//! The algorithm is XAES-256-GCM (<https://c2sp.org/XAES-256-GCM>), with a random nonce for each record. CMAC
+//! derives a per-record key from the sealing key and the first half of the nonce (NIST SP 800-108r1 section
+//! 4.1). AES-256-GCM (NIST SP 800-38D) then encrypts the record with that key and the second half.
 //!
 //! Plain AES-GCM with random 12-byte nonces allows only 2^32 records per key (SP 800-38D section 8.3), which
 //! a busy cluster can reach. XAES-256-GCM allows 2^80 records at the same risk, so records needn't be
-//! counted. The price is two AES blocks and one key expansion per record.
+//! counted. The extra cost per record is two AES block encryptions and one key expansion.
 
 use std::fmt;
 
@@ -24,15 +29,18 @@ const VERSION: u8 = 1;
 const NONCE_LEN: usize = 24;
 const TAG_LEN: usize = 16;
 const KEY_LEN: usize = 32;
-/// An upper bound for the stack space that sealing or opening a record uses, in bytes.
-const MAX_CIPHER_STACK: usize = 16 * 1024;
+/// An upper bound for the stack space that sealing or opening a record uses, in bytes. This much of the stack
+/// is wiped afterward.
+const MAX_CIPHER_STACK_LEN: usize = 16 * 1024;
+/// The label for [`expand`] if the purpose alone identifies the derived key.
+const NO_LABEL: &str = "";
 
 /// A key that seals and opens records. Its key material is wiped on drop.
 pub struct SealingKey {
     /// The secret from which all working keys are derived. It's never used for encryption directly.
-    root: Blob,
-    /// The cipher for records, keyed with a key that is derived from `root`.
-    sealer: Xaes,
+    secret: Blob,
+    /// The cipher for records, whose key is derived from `secret`.
+    xaes: Xaes,
 }
 
 impl SealingKey {
@@ -62,22 +70,22 @@ impl SealingKey {
 
     /// Returns the secret bytes of the key. The caller must store them where only their owner can read them.
     pub fn to_bytes(&self) -> Blob {
-        self.root.clone()
+        self.secret.clone()
     }
 
     /// Derives a key for the purpose that `label` names, with HKDF-Expand (RFC 5869 section 2.3). Derived
     /// keys reveal nothing about each other or about their parent.
     pub fn derive(&self, label: &str) -> Self {
-        Self::new(expand(&self.root, "subkey", label))
+        Self::new(expand(&self.secret, "subkey", label))
     }
 
     /// Seals a record. The result consists of the format version, the nonce, the ciphertext and the tag, and
     /// is [`Self::OVERHEAD`] bytes longer than `plain`.
     ///
-    /// `aad` binds the record to its identity. It isn't part of the result, and [`Self::open`] needs the same
-    /// value.
+    /// `aad` is additional authenticated data, such as the record's name, which prevents the record from
+    /// being used in another place. It isn't part of the result, and [`Self::open`] needs the same value.
     pub fn seal(&self, aad: &[u8], plain: &[u8]) -> Vec<u8> {
-        self.seal_with(random::bytes(), aad, plain)
+        self.seal_with_nonce(random::bytes(), aad, plain)
     }
 
     /// Seals a name deterministically, so that the result can serve as a lookup key. Sealed names reveal only
@@ -85,13 +93,13 @@ impl SealingKey {
     ///
     /// As in SIV modes (RFC 5297), the nonce is a MAC of the name, so different names get different nonces.
     pub fn seal_name(&self, name: &[u8]) -> Vec<u8> {
-        let mac = mac::hmac(Hash::Sha256, &expand(&self.root, "name", ""), &[name]);
+        let mac = mac::hmac(Hash::Sha256, &expand(&self.secret, "name", NO_LABEL), &[name]);
         let mut nonce = [0; NONCE_LEN];
         nonce.copy_from_slice(&mac[..NONCE_LEN]);
-        self.seal_with(nonce, &[], name)
+        self.seal_with_nonce(nonce, &[], name)
     }
 
-    fn seal_with(&self, nonce: [u8; NONCE_LEN], aad: &[u8], plain: &[u8]) -> Vec<u8> {
+    fn seal_with_nonce(&self, nonce: [u8; NONCE_LEN], aad: &[u8], plain: &[u8]) -> Vec<u8> {
         let mut sealed = Vec::with_capacity(Self::OVERHEAD + plain.len());
         sealed.push(VERSION);
         sealed.extend_from_slice(&nonce);
@@ -100,7 +108,7 @@ impl SealingKey {
         sealed.resize(start + plain.len(), 0);
         let body = InOutBuf::new(plain, &mut sealed[start..]).expect("both have the same length");
         let tag = self
-            .sealer
+            .xaes
             .with_cipher(&nonce, |cipher| cipher.encrypt_inout_detached(gcm_nonce(&nonce).into(), aad, body))
             .expect("records are far below GCM's limit of 64 GiB");
 
@@ -125,7 +133,7 @@ impl SealingKey {
 
         let mut plain = Blob::zeroed(ciphertext.len());
         let body = InOutBuf::new(ciphertext, &mut plain).expect("both have the same length");
-        self.sealer
+        self.xaes
             .with_cipher(nonce, |cipher| {
                 cipher.decrypt_inout_detached(gcm_nonce(nonce).into(), aad, body, tag.into())
             })
@@ -133,9 +141,9 @@ impl SealingKey {
         Ok(plain)
     }
 
-    fn new(root: Blob) -> Self {
-        let sealer = Xaes::new(&expand(&root, "seal", ""));
-        Self { root, sealer }
+    fn new(secret: Blob) -> Self {
+        let xaes = Xaes::new(&expand(&secret, "seal", NO_LABEL));
+        Self { secret, xaes }
     }
 }
 
@@ -145,12 +153,15 @@ impl fmt::Debug for SealingKey {
     }
 }
 
-/// Derives a 32-byte key with HKDF-Expand. A zero byte separates the purpose from the label, which is
-/// unambiguous because no purpose contains a zero byte.
-fn expand(root: &[u8], purpose: &str, label: &str) -> Blob {
+/// Derives a 32-byte key with HKDF-Expand. One block of output suffices, so that is a single HMAC of the info
+/// string and the block counter 1.
+///
+/// In the info string, a zero byte separates the purpose from the label. The split is unambiguous, because no
+/// purpose contains a zero byte.
+fn expand(secret: &[u8], purpose: &str, label: &str) -> Blob {
     let mut key = Blob::zeroed(KEY_LEN);
     let parts: [&[u8]; 5] = [b"strongroom sealing v1 ", purpose.as_bytes(), &[0], label.as_bytes(), &[1]];
-    mac::hmac_into(Hash::Sha256, root, &parts, &mut key);
+    mac::hmac_into(Hash::Sha256, secret, &parts, &mut key);
     key
 }
 
@@ -175,8 +186,8 @@ impl Xaes {
     fn new(key: &[u8]) -> Self {
         let cipher = Aes256::new_from_slice(key).expect("32 bytes");
 
-        // The subkey is the encrypted zero block L, doubled in GF(2^128). The mask avoids a branch on L's top
-        // bit.
+        // The subkey is the encrypted zero block L, doubled in GF(2^128): shift L left, and XOR it with 0x87
+        // if its top bit was set. `carry` is computed with a mask, because a branch would leak that bit.
         let mut block = [0; 16];
         cipher.encrypt_block((&mut block).into());
         let l = Zeroizing::new(u128::from_be_bytes(block));
@@ -187,21 +198,22 @@ impl Xaes {
     /// Runs `work` with the cipher for one nonce, and then wipes the stack space that `work` has used. The
     /// compiled cipher leaves blocks of plaintext and key stream on the stack.
     fn with_cipher<T>(&self, nonce: &[u8; NONCE_LEN], work: impl FnOnce(&Aes256Gcm) -> T) -> T {
-        // If `work` were inlined, it would use the frame of `with_cipher`, which `zeroize_stack` can't reach.
+        // `zeroize_stack` reaches only the stack below this frame. If `work` were inlined into this frame,
+        // its data would survive, so it's forced into a frame of its own.
         #[inline(never)]
         fn in_new_frame<T>(work: impl FnOnce() -> T) -> T {
             work()
         }
 
         let result = in_new_frame(|| work(&self.for_nonce(nonce)));
-        zeroize_stack::<MAX_CIPHER_STACK>();
+        zeroize_stack::<MAX_CIPHER_STACK_LEN>();
         result
     }
 
     /// Derives the key of one record from the first half of its nonce, and returns AES-256-GCM with that key.
     fn for_nonce(&self, nonce: &[u8; NONCE_LEN]) -> Aes256Gcm {
-        // Each half of the key is the CMAC of a single block, which is that block XORed with `k1` and
-        // encrypted.
+        // Each half of the key is the CMAC of a single block: a 16-bit counter, the label "X", a zero byte,
+        // and the first half of the nonce. The CMAC of one block is the encryption of that block XOR `k1`.
         let mut key = Zeroizing::new([0; KEY_LEN]);
         for (counter, block) in (1u8..).zip(key.as_chunks_mut::<16>().0) {
             block[..4].copy_from_slice(&[0, counter, b'X', 0]);

@@ -1,7 +1,7 @@
 //! Public-key encryption of a message for one recipient, with ECIES on P-256 (SEC 1 section 5.1).
 //!
-//! A message consists of the sender's ephemeral public key, followed by a record that is sealed with a
-//! [`SealingKey`] derived from the ECDH secret.
+//! An encrypted message consists of the sender's ephemeral public key, followed by the ciphertext. The
+//! ciphertext is in the authenticated format of [`SealingKey`], whose key is derived from the ECDH secret.
 
 use p256::ecdh::diffie_hellman;
 use p256::{PublicKey, SecretKey};
@@ -12,6 +12,8 @@ use crate::{mac, random};
 
 /// The length of an uncompressed P-256 point in bytes.
 const POINT_LEN: usize = 65;
+/// The length of a P-256 private key in bytes.
+const SCALAR_LEN: usize = 32;
 
 /// The private key with which a recipient opens messages. It's wiped on drop.
 pub struct RecipientKey(SecretKey);
@@ -20,8 +22,8 @@ impl RecipientKey {
     /// Generates a new random key.
     pub fn generate() -> Self {
         loop {
-            // About one random value in four billion is out of range for a P-256 scalar, and needs a retry.
-            if let Ok(key) = SecretKey::from_slice(&random::blob(32)) {
+            // About one random value in four billion is out of range for a P-256 scalar, so the loop retries.
+            if let Ok(key) = SecretKey::from_slice(&random::blob(SCALAR_LEN)) {
                 return Self(key);
             }
         }
@@ -41,7 +43,8 @@ impl RecipientKey {
         let (sender, sealed) = message.split_at_checked(POINT_LEN).ok_or_else(unreadable)?;
         let sender = PublicKey::from_sec1_bytes(sender).map_err(|_| unreadable())?;
 
-        let key = shared_key(&self.0, &sender, &sender, &self.0.public_key())?;
+        let key =
+            shared_key(&self.0, &sender, &Parties { sender: &sender, recipient: &self.0.public_key() })?;
         key.open(&[], sealed)
     }
 }
@@ -54,19 +57,23 @@ impl RecipientKey {
 pub fn seal_for(recipient: &[u8], plain: &[u8]) -> Result<Vec<u8>> {
     let recipient = PublicKey::from_sec1_bytes(recipient).map_err(|_| unreadable())?;
 
+    // The sender's ephemeral key is an ordinary P-256 key, so it's generated like a recipient's key.
     let ephemeral = RecipientKey::generate();
-    let key = shared_key(&ephemeral.0, &recipient, &ephemeral.0.public_key(), &recipient)?;
+    let parties = Parties { sender: &ephemeral.0.public_key(), recipient: &recipient };
+    let key = shared_key(&ephemeral.0, &recipient, &parties)?;
     Ok([ephemeral.public(), key.seal(&[], plain)].concat())
 }
 
-/// Derives a message's key from the ECDH secret of `private` and `peer`. The key also depends on the public
-/// keys of the sender and the recipient, which both sides pass in the same order.
-fn shared_key(
-    private: &SecretKey,
-    peer: &PublicKey,
-    sender: &PublicKey,
-    recipient: &PublicKey,
-) -> Result<SealingKey> {
+/// The public keys of both sides of a message.
+struct Parties<'a> {
+    sender: &'a PublicKey,
+    recipient: &'a PublicKey,
+}
+
+/// Derives a message's key from the ECDH secret of one side's `private` key and the other side's public key,
+/// `peer`. The key is also bound to the public keys of both `parties`.
+fn shared_key(private: &SecretKey, peer: &PublicKey, parties: &Parties<'_>) -> Result<SealingKey> {
+    let Parties { sender, recipient } = parties;
     let secret = diffie_hellman(private.to_nonzero_scalar(), peer.as_affine());
     let context: [&[u8]; 3] =
         [b"strongroom sealed box 1", &sender.to_sec1_bytes(), &recipient.to_sec1_bytes()];

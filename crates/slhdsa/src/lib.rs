@@ -1,8 +1,8 @@
 //! SLH-DSA (FIPS 205) for a parameter set that is chosen at run time, implemented with the `slh-dsa` crate.
 //!
-//! `slh-dsa` is generic over the parameter set, and its twelve instantiations compile slowly. In this
-//! separate crate they're compiled once, instead of once for each test binary that contains
-//! `strongroom-crypto`.
+//! `slh-dsa` is generic over the parameter set, and its twelve instantiations compile slowly. This crate
+//! hides them behind trait objects, so that they're compiled only once. Inside `strongroom-crypto`, they
+//! would be compiled again for each test binary that contains that crate.
 
 #![forbid(unsafe_code)]
 
@@ -44,7 +44,7 @@ macro_rules! parameter_sets {
             }
 
             /// Derives a private key from SK.seed, SK.prf and PK.seed, which must each have n bytes.
-            /// Computing the public key takes about a tenth as long as signing.
+            /// Computing the public key from the seeds takes about a tenth as long as signing.
             pub fn derive_key(self, [sk_seed, sk_prf, pk_seed]: [&[u8]; 3]) -> Arc<dyn Signer> {
                 match self {
                     $(Self::$set => {
@@ -80,10 +80,11 @@ parameter_sets! {
 
 /// An SLH-DSA private key of any parameter set.
 pub trait Signer: Send + Sync {
-    /// Signs the concatenated parts, which the caller must have framed with the prefix of FIPS 205 section
-    /// 10.
+    /// Signs the concatenation of `parts`. The caller must include the prefix that FIPS 205 section 10 puts
+    /// before the message: a domain separator, the context string and, for a digest, the hash's identifier.
     ///
-    /// `randomness` must have n bytes. Without it, the signature is deterministic.
+    /// `randomness` must have n bytes (see [`Set::security_parameter`]). If it's `None`, the signature is
+    /// deterministic.
     fn sign(&self, parts: &[&[u8]], randomness: Option<&[u8]>) -> Blob;
 
     /// Returns the encoded key: SK.seed, SK.prf, PK.seed and PK.root.
@@ -102,8 +103,8 @@ impl<P: slh_dsa::ParameterSet + Send + Sync> Signer for SigningKey<P> {
 
 /// An SLH-DSA public key of any parameter set.
 pub trait Verifier: Send + Sync {
-    /// Returns whether `signature` is valid for the concatenated parts, which are framed as for
-    /// [`Signer::sign`].
+    /// Returns whether `signature` is valid for the concatenation of `parts`, which must include the same
+    /// prefix as for [`Signer::sign`].
     fn verify(&self, parts: &[&[u8]], signature: &[u8]) -> bool;
 }
 

@@ -1,8 +1,10 @@
-//! A pool of working memory for Argon2, with at most one buffer for each core.
+//! A pool of working memory for Argon2 password hashing, with at most one buffer for each CPU core.
 //!
 //! If each hash allocated its own buffer, the allocator would keep 19 MiB for every thread that has ever
-//! checked a password, and concurrent logins could use unbounded memory. When all buffers are in use, a login
-//! waits for a buffer. Waiting doesn't reduce throughput, because all cores are busy at that point.
+//! checked a password, and concurrent logins could use unbounded memory.
+//!
+//! When all buffers are in use, a login waits for a free one. Waiting doesn't reduce throughput, because each
+//! core is already computing a hash at that point.
 
 use std::sync::{Condvar, Mutex, PoisonError};
 

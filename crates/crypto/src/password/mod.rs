@@ -1,5 +1,8 @@
-//! Password hashing with Argon2id (RFC 9106). Hashes are stored as PHC strings, which include the salt and
-//! the cost parameters.
+//! Password hashing with Argon2id (RFC 9106).
+//!
+//! A hash is stored in the PHC string format,
+//! `$argon2id$v=19$m=<KiB>,t=<passes>,p=1$<salt>$<output>`. In this file, `phc` and "hash" mean the whole
+//! string, and "output" means its last field.
 
 mod memory;
 
@@ -11,9 +14,9 @@ use zeroize::Zeroizing;
 
 use crate::random;
 
-/// The maximum memory cost, in KiB, of a hash that [`verify`] is willing to compute.
+/// The maximum memory cost, in KiB, of a hash that [`verify`] accepts.
 const MAX_MEMORY_KIB: u32 = 256 * 1024;
-/// The maximum number of passes of a hash that [`verify`] is willing to compute.
+/// The maximum number of passes of a hash that [`verify`] accepts.
 const MAX_PASSES: u32 = 16;
 
 /// The length of a salt in bytes, as RFC 9106 section 3.1 recommends.
@@ -35,11 +38,12 @@ impl HashCost {
             Self::Secure => (19_456, 2),
             Self::Fast => (8, 1),
         };
-        Params::new(memory_kib, passes, 1, None).expect("the constants are valid parameters")
+        let lanes = 1;
+        Params::new(memory_kib, passes, lanes, None).expect("the constants are valid parameters")
     }
 
     /// Returns a hash with this cost that no known password matches.
-    fn dummy(self) -> &'static str {
+    fn dummy_hash(self) -> &'static str {
         match self {
             Self::Secure => {
                 "$argon2id$v=19$m=19456,t=2,p=1$c3Ryb25ncm9vbS1kdW1teQ$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
@@ -63,8 +67,8 @@ fn total_work(params: &Params) -> u64 {
     u64::from(params.m_cost()) * u64::from(params.t_cost())
 }
 
-/// Strips a leading byte-order mark and trailing line endings from a password. Files and secret stores add
-/// those characters, and a user can't type them.
+/// Strips a leading byte-order mark and trailing line endings from a password. Files and secret stores often
+/// add those characters, and a user couldn't type them at a prompt.
 pub fn normalize(password: &[u8]) -> &[u8] {
     let mut stripped = password.strip_prefix("\u{feff}".as_bytes()).unwrap_or(password);
     while let [rest @ .., b'\r' | b'\n'] = stripped {
@@ -83,11 +87,11 @@ pub fn hash(password: &[u8], cost: HashCost) -> Result<String> {
     hash_exactly(normalize(password), cost)
 }
 
-/// Returns a stronger hash to replace `phc`, or `None` unless `phc` is cheaper than `cost` and matches the
-/// password.
+/// Returns a stronger hash to replace `phc`. Returns `None` if `phc` is already as expensive as `cost`, or
+/// doesn't match the password.
 ///
-/// The new hash accepts the same passwords as the old hash, even if the old hash covers a line ending (see
-/// [`verify`]).
+/// The new hash is computed from the form of the password that matched, normalized or not (see [`verify`]).
+/// It therefore accepts the same passwords as the old hash.
 ///
 /// # Errors
 ///
@@ -120,18 +124,19 @@ fn hash_exactly(password: &[u8], cost: HashCost) -> Result<String> {
 /// Returns whether a password matches the hash `phc`, either unchanged or after applying [`normalize`]. No
 /// password matches a malformed hash, or a hash with excessive costs.
 ///
-/// Both forms are accepted because hashes from version 0.1.0 cover the byte-order mark and the line endings,
-/// and their users must still be able to log in with the same password file. Trying both forms here counts as
-/// one login attempt, whereas a client that tried both would use two.
+/// The unchanged form is accepted for hashes from version 0.1.0, which didn't normalize passwords. Their
+/// users must still be able to log in with the same password file. The forms are tried here rather than by
+/// the client, so that they count as one login attempt instead of two.
 ///
 /// Verification takes the same time for right and wrong passwords, and at least as long as [`verify_dummy`].
-/// A faster response would reveal that a user exists whose hash is cheaper than `cost`.
 pub fn verify(password: &[u8], phc: &str, cost: HashCost) -> bool {
+    // A hash that is cheaper than `cost` would verify faster than the dummy for an unknown user, and so
+    // reveal that this user exists. The extra dummy verification makes the call at least as slow.
     if cost.exceeds(phc) {
         verify_dummy(password, cost);
     }
 
-    // `|` doesn't short-circuit, so a match of the first form doesn't shorten the time.
+    // `|` doesn't short-circuit, so the timing doesn't reveal whether the unchanged form has matched.
     let stripped = normalize(password);
     matches(password, phc) | (stripped.len() < password.len() && matches(stripped, phc))
 }
@@ -139,19 +144,20 @@ pub fn verify(password: &[u8], phc: &str, cost: HashCost) -> bool {
 /// Does the work of [`verify`] for a user who doesn't exist, so that the response time doesn't reveal which
 /// users exist.
 pub fn verify_dummy(password: &[u8], cost: HashCost) {
-    let matched = std::hint::black_box(verify(password, cost.dummy(), cost));
+    let matched = std::hint::black_box(verify(password, cost.dummy_hash(), cost));
     debug_assert!(!matched, "nobody knows a password of the dummy");
 }
 
-/// Replaces the output of a hash by zeros. The result keeps the salt and the cost that [`recompute`] needs,
-/// but reveals nothing about the password.
+/// Replaces the output of a hash with zeros. The result keeps the salt and the cost that [`recompute`] needs,
+/// but reveals nothing about the password. Returns `None` if the hash is malformed.
 pub fn without_output(phc: &str) -> Option<String> {
     let parsed = PasswordHash::new(phc).ok()?;
     let zeros = Output::new(&vec![0; parsed.hash?.len()]).ok()?;
     Some(PasswordHash { hash: Some(zeros), ..parsed }.to_string())
 }
 
-/// Hashes a password with the salt and the cost of the hash `phc`.
+/// Hashes a password, without normalizing it, with the salt and the cost of the hash `phc`. Returns `None` if
+/// that hash is malformed, uses another algorithm or has excessive costs.
 pub fn recompute(password: &[u8], phc: &str) -> Option<String> {
     let parsed = PasswordHash::new(phc).ok()?;
     Some(PasswordHash { hash: Some(compute_output(password, &parsed)?), ..parsed }.to_string())
@@ -276,7 +282,8 @@ mod tests {
     fn the_dummy_costs_the_same() {
         for cost in [Secure, Fast] {
             let real = super::hash(b"x", cost).unwrap();
-            let (real, dummy) = (PasswordHash::new(&real).unwrap(), PasswordHash::new(cost.dummy()).unwrap());
+            let (real, dummy) =
+                (PasswordHash::new(&real).unwrap(), PasswordHash::new(cost.dummy_hash()).unwrap());
             assert_eq!(dummy.algorithm, real.algorithm);
             assert_eq!(dummy.version, real.version);
             assert_eq!(dummy.params, real.params);

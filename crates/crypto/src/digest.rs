@@ -18,6 +18,7 @@ pub fn digest(hash: Hash, parts: &[&[u8]]) -> Vec<u8> {
 
 /// Writes the digest of the concatenated parts to `out`, which must have the hash's length.
 pub(crate) fn digest_into(hash: Hash, parts: &[&[u8]], out: &mut [u8]) {
+    // A single part needs only one call to AWS-LC.
     if let [data] = parts {
         return ffi::digest(hash, data, out).expect(OUT_OF_MEMORY);
     }
@@ -87,10 +88,10 @@ impl DigestStream {
     }
 }
 
-/// Returns the check value that AWS CloudHSM assigns to both keys of a pair: the first three bytes of the
-/// SHA-1 of the `SubjectPublicKeyInfo`.
-pub fn check_value_of_public_key(info: &[u8]) -> [u8; 3] {
-    sha1_check_value(info)
+/// Returns the `CKA_CHECK_VALUE` that AWS CloudHSM assigns to both keys of a pair: the first three bytes of
+/// the SHA-1 of the DER SubjectPublicKeyInfo.
+pub fn check_value_of_public_key(public_key_info: &[u8]) -> [u8; 3] {
+    sha1_check_value(public_key_info)
 }
 
 /// Returns the first three bytes of the SHA-1 of `data`, for use as `CKA_CHECK_VALUE`.

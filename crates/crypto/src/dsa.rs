@@ -16,7 +16,9 @@ use crate::{Input, Key, KeyPair};
 /// A DSA private key.
 #[derive(Clone)]
 pub struct DsaPrivate {
+    /// The public components. The AWS-LC key inside this field also holds the private value, and can sign.
     public: DsaPublic,
+    /// The private value x.
     value: Arc<Number>,
 }
 
@@ -24,6 +26,7 @@ pub struct DsaPrivate {
 #[derive(Clone)]
 pub struct DsaPublic {
     group: Arc<Group>,
+    /// The public value y.
     value: Arc<Number>,
     /// The key in AWS-LC's form. Inside a [`DsaPrivate`], it also holds the private value.
     key: Arc<ffi::Key>,
@@ -81,7 +84,7 @@ impl DsaPublic {
         let group = Group::from_attributes(KeyType::Dsa, attributes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
         let value = parse_value(attributes)?;
 
-        if !group.contains(&value)? {
+        if !group.is_valid_public_value(&value)? {
             return Err(Error::new(
                 ReturnCode::ATTRIBUTE_VALUE_INVALID,
                 "a public value of DSA must be from 2 to p - 2, and in the subgroup",
@@ -90,10 +93,12 @@ impl DsaPublic {
         Self::new(group, value, None)
     }
 
+    /// Creates a key from its public value. `private` is the private value if the key will be part of a
+    /// [`DsaPrivate`].
     fn new(group: Group, value: Number, private: Option<&Number>) -> Result<Self> {
         let order = group.order.as_ref().ok_or(ReturnCode::DOMAIN_PARAMS_INVALID)?;
-        let numbers = ffi::Group { prime: &group.prime, order, base: &group.base };
-        let key = Arc::new(ffi::Key::new(numbers, &value, private)?);
+        let ffi_group = ffi::Group { prime: &group.prime, order, base: &group.base };
+        let key = Arc::new(ffi::Key::new(ffi_group, &value, private)?);
         Ok(Self { group: Arc::new(group), value: Arc::new(value), key })
     }
 
@@ -140,7 +145,7 @@ impl AlgorithmFamily for Dsa {
         if is_valid { Ok(()) } else { Err(ReturnCode::SIGNATURE_INVALID.into()) }
     }
 
-    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+    fn check_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
         match (kind, op.key, op.spec.algorithm) {
             (StreamKind::Sign, Key::DsaPrivate(_), Algorithm::Dsa)
             | (StreamKind::Verify, Key::DsaPublic(_), Algorithm::Dsa) => check_no_params(op.params),
@@ -154,7 +159,8 @@ impl AlgorithmFamily for Dsa {
 
         let value = group.generate_private_value(None)?;
         let key = DsaPrivate::new(group, value)?;
-        // A clone of `key.public` would include the private value, so the public key is parsed separately.
+        // A clone of `key.public` would contain the private value inside its AWS-LC key, so the public key is
+        // rebuilt from its attributes.
         let public_key = DsaPublic::from_attributes(&key.public.attributes())?;
 
         Ok(KeyPair {

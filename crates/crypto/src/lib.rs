@@ -1,11 +1,14 @@
-//! Strongroom's cryptographic algorithms. This crate performs each operation, and the node decides whether
-//! the operation is allowed.
+//! Strongroom's cryptographic algorithms. This crate only performs operations. Its main caller, the node (one
+//! emulated HSM), decides whether an operation is allowed.
 //!
-//! The entry points, such as [`sign`] and [`generate_pair`], look the mechanism up in the mechanism table
-//! ([`strongroom_model::MECHANISMS`]), and dispatch to the module of its algorithm family. Most algorithms
-//! come from AWS-LC, through the safe wrappers in the `ffi` module.
+//! The entry points, such as [`sign`] and [`generate_pair`], look up their PKCS#11 mechanism in the mechanism
+//! table ([`strongroom_model::MECHANISMS`]). They then dispatch to the mechanism's algorithm family, such as
+//! RSA or AES. Most algorithms come from AWS-LC, through the safe wrappers in the `ffi` module.
 //!
 //! Parsing a key takes as long as signing with it, so callers parse each key once, into a [`Key`].
+//!
+//! In SoftHSM mode, Strongroom stands in for SoftHSM, and accepts the same weak keys and parameters.
+//! [`strongroom_model::leniency`] is the switch for that mode.
 
 #![deny(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! The Edwards and Montgomery curves, whose keys are byte strings of a fixed length (RFC 7748, RFC 8032 and
-//! RFC 8410).
+//! The Edwards and Montgomery curves (RFC 7748, RFC 8032 and RFC 8410). This crate calls them byte curves,
+//! because their keys are byte strings of a fixed length rather than numbers and coordinates.
 
 use p256::pkcs8::der::asn1::{BitStringRef, ObjectIdentifier, OctetStringRef};
 use p256::pkcs8::der::{Decode, Encode};
@@ -32,53 +32,53 @@ pub struct ByteCurve {
     pub name: &'static str,
     /// The size of the field in bits.
     pub bits: u32,
-    /// The length of both a private and a public key, in bytes.
-    pub(crate) len: usize,
+    /// The length of a key in bytes. Private and public keys have the same length.
+    pub(crate) key_len: usize,
     pub(crate) form: CurveForm,
     /// The object identifier of RFC 8410.
     pub(crate) oid: ObjectIdentifier,
     /// Other object identifiers that `CKA_EC_PARAMS` may use for the curve.
-    aliases: &'static [ObjectIdentifier],
+    other_oids: &'static [ObjectIdentifier],
     /// Other names that `CKA_EC_PARAMS` may use for the curve.
-    names: &'static [&'static str],
+    other_names: &'static [&'static str],
 }
 
 static CURVES: [ByteCurve; 4] = [
     ByteCurve {
         name: "Ed25519",
         bits: 255,
-        len: 32,
+        key_len: 32,
         form: CurveForm::Edwards,
         oid: ObjectIdentifier::new_unwrap("1.3.101.112"),
-        aliases: &[ObjectIdentifier::new_unwrap("1.3.6.1.4.1.11591.15.1")],
-        names: &["edwards25519", "id-Ed25519"],
+        other_oids: &[ObjectIdentifier::new_unwrap("1.3.6.1.4.1.11591.15.1")],
+        other_names: &["edwards25519", "id-Ed25519"],
     },
     ByteCurve {
         name: "Ed448",
         bits: 448,
-        len: 57,
+        key_len: 57,
         form: CurveForm::Edwards,
         oid: ObjectIdentifier::new_unwrap("1.3.101.113"),
-        aliases: &[],
-        names: &["edwards448", "id-Ed448"],
+        other_oids: &[],
+        other_names: &["edwards448", "id-Ed448"],
     },
     ByteCurve {
         name: "X25519",
         bits: 255,
-        len: 32,
+        key_len: 32,
         form: CurveForm::Montgomery,
         oid: ObjectIdentifier::new_unwrap("1.3.101.110"),
-        aliases: &[ObjectIdentifier::new_unwrap("1.3.6.1.4.1.3029.1.5.1")],
-        names: &["curve25519", "id-X25519"],
+        other_oids: &[ObjectIdentifier::new_unwrap("1.3.6.1.4.1.3029.1.5.1")],
+        other_names: &["curve25519", "id-X25519"],
     },
     ByteCurve {
         name: "X448",
         bits: 448,
-        len: 56,
+        key_len: 56,
         form: CurveForm::Montgomery,
         oid: ObjectIdentifier::new_unwrap("1.3.101.111"),
-        aliases: &[],
-        names: &["curve448", "id-X448"],
+        other_oids: &[],
+        other_names: &["curve448", "id-X448"],
     },
 ];
 
@@ -87,11 +87,12 @@ impl ByteCurve {
     ///
     /// # Errors
     ///
-    /// `CURVE_NOT_SUPPORTED` for an unknown curve or a curve of another form, `TEMPLATE_INCOMPLETE` or
-    /// `DOMAIN_PARAMS_INVALID`.
+    /// - `TEMPLATE_INCOMPLETE` if the attribute is missing
+    /// - `DOMAIN_PARAMS_INVALID` if the attribute is neither an OID nor a name
+    /// - `CURVE_NOT_SUPPORTED` if the curve is unknown or doesn't have the given `form`
     pub(crate) fn from_attributes(form: CurveForm, attributes: &Attributes) -> Result<&'static Self> {
         let name = CurveName::from_attributes(attributes)?;
-        let curve = CURVES.iter().find(|curve| curve.form == form && curve.is_named(name));
+        let curve = CURVES.iter().find(|curve| curve.form == form && curve.is_identified_by(name));
 
         curve.ok_or_else(|| {
             let supported = match form {
@@ -105,7 +106,7 @@ impl ByteCurve {
         })
     }
 
-    /// Looks up a curve by its object identifier of RFC 8410. Aliases don't match.
+    /// Looks up a curve by the object identifier that RFC 8410 assigns to it. `other_oids` aren't searched.
     pub(crate) fn from_oid(oid: ObjectIdentifier) -> Option<&'static Self> {
         CURVES.iter().find(|curve| curve.oid == oid)
     }
@@ -114,55 +115,57 @@ impl ByteCurve {
         CURVES.iter().find(|curve| curve.has_name(name))
     }
 
-    fn is_named(&self, name: CurveName<'_>) -> bool {
+    fn is_identified_by(&self, name: CurveName<'_>) -> bool {
         match name {
-            CurveName::Oid(oid) => self.oid == oid || self.aliases.contains(&oid),
+            CurveName::Oid(oid) => self.oid == oid || self.other_oids.contains(&oid),
             CurveName::Name(name) => self.has_name(name),
         }
     }
 
     fn has_name(&self, name: &str) -> bool {
-        [self.name].iter().chain(self.names).any(|known| known.eq_ignore_ascii_case(name))
+        [self.name].iter().chain(self.other_names).any(|known| known.eq_ignore_ascii_case(name))
     }
 
     /// Returns the default value of `CKA_EC_PARAMS`: the DER encoding of the curve's OID.
     pub(crate) fn params(&self) -> Vec<u8> {
-        // A parsed OID can always be encoded, because its length is bounded.
+        // The fallback is unreachable: the length of a parsed OID is bounded, so encoding it can't fail.
         self.oid.to_der().unwrap_or_default()
     }
 
-    /// Extracts a public key from raw bytes, a DER OCTET STRING or a DER BIT STRING. Clients use all three
-    /// encodings, and their lengths distinguish them. Fails with `error_code` if the key has the wrong
-    /// length.
-    pub(crate) fn public_bytes<'a>(&self, bytes: &'a [u8], error_code: ReturnCode) -> Result<&'a [u8]> {
-        let key = if bytes.len() == self.len { Some(bytes) } else { string_content(bytes) };
-        key.filter(|key| key.len() == self.len).ok_or_else(|| {
-            Error::new(error_code, format!("a public key for {} has {} bytes", self.name, self.len))
+    /// Extracts a public key from raw bytes, a DER OCTET STRING or a DER BIT STRING, because clients use all
+    /// three encodings. Input that has exactly the length of a key is treated as raw.
+    ///
+    /// Fails with `error_code` if the extracted key has the wrong length.
+    pub(crate) fn extract_public_key<'a>(&self, bytes: &'a [u8], error_code: ReturnCode) -> Result<&'a [u8]> {
+        let key = if bytes.len() == self.key_len { Some(bytes) } else { der_string_content(bytes) };
+        key.filter(|key| key.len() == self.key_len).ok_or_else(|| {
+            Error::new(error_code, format!("a public key for {} has {} bytes", self.name, self.key_len))
         })
     }
 
     /// Extracts a private key from `CKA_VALUE`, which holds raw bytes or, as in PKCS#8, a DER OCTET STRING
     /// (RFC 8410).
-    pub(crate) fn private_bytes<'a>(&self, attributes: &'a Attributes) -> Result<&'a [u8]> {
+    pub(crate) fn extract_private_key<'a>(&self, attributes: &'a Attributes) -> Result<&'a [u8]> {
         let bytes = required_private_value(attributes)?;
         let key = match <&OctetStringRef>::from_der(bytes) {
-            // A raw key can be valid DER by chance, so a value of the key's length is always raw.
-            Ok(string) if bytes.len() != self.len => string.as_bytes(),
+            // A raw key can be valid DER by chance, so the value is unwrapped only if its length isn't that
+            // of a raw key.
+            Ok(string) if bytes.len() != self.key_len => string.as_bytes(),
             _ => bytes,
         };
 
-        if key.len() != self.len {
+        if key.len() != self.key_len {
             return Err(Error::new(
                 ReturnCode::ATTRIBUTE_VALUE_INVALID,
-                format!("a private key for {} has {} bytes, not {}", self.name, self.len, bytes.len()),
+                format!("a private key for {} has {} bytes, not {}", self.name, self.key_len, bytes.len()),
             ));
         }
         Ok(key)
     }
 }
 
-/// Returns the attributes of a public key. The point is wrapped in a DER OCTET STRING, as in PKCS#11 3.0 and
-/// most modules, because all clients can read that form.
+/// Returns the attributes of a public key. `CKA_EC_POINT` wraps the key in a DER OCTET STRING, because all
+/// clients can read that form. PKCS#11 3.0 and most PKCS#11 modules use the same form.
 pub(crate) fn public_attributes(params: &[u8], key: &[u8]) -> Attributes {
     Attributes::new().with(AttributeType::EC_PARAMS, params).with(AttributeType::EC_POINT, octet_string(key))
 }
@@ -177,7 +180,7 @@ pub fn bare_point(point: &[u8]) -> &[u8] {
 }
 
 /// Returns the content of a DER OCTET STRING or BIT STRING.
-fn string_content(der: &[u8]) -> Option<&[u8]> {
+fn der_string_content(der: &[u8]) -> Option<&[u8]> {
     match <&OctetStringRef>::from_der(der) {
         Ok(string) => Some(string.as_bytes()),
         Err(_) => BitStringRef::from_der(der).ok()?.as_bytes(),

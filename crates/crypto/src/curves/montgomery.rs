@@ -22,6 +22,7 @@ const X448_KEY_LEN: usize = 56;
 #[derive(Clone)]
 pub struct MontgomeryPrivate {
     curve: &'static ByteCurve,
+    /// The raw private key, without clamping.
     value: Arc<Blob>,
     public: Arc<[u8]>,
 }
@@ -48,12 +49,13 @@ impl fmt::Debug for MontgomeryPublic {
 impl MontgomeryPrivate {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
         let curve = ByteCurve::from_attributes(CurveForm::Montgomery, attributes)?;
-        Self::new(curve, Blob::from(curve.private_bytes(attributes)?))
+        Self::new(curve, Blob::from(curve.extract_private_key(attributes)?))
     }
 
     /// Creates a private key from its raw bytes. Every value of the correct length is a valid key, because
     /// the value is clamped before each use.
     fn new(curve: &'static ByteCurve, value: Blob) -> Result<Self> {
+        // The length selects the algorithm: an X25519 key has 32 bytes, and an X448 key has 56.
         let public = match <&[u8; curve25519::KEY_LEN]>::try_from(&value[..]) {
             Ok(value) => x25519_public(value).into(),
             Err(_) => x448(&value, &x448::X448_BASEPOINT_BYTES)
@@ -64,7 +66,7 @@ impl MontgomeryPrivate {
     }
 
     pub(crate) fn generate(curve: &'static ByteCurve) -> Result<Self> {
-        Self::new(curve, random::blob(curve.len))
+        Self::new(curve, random::blob(curve.key_len))
     }
 
     /// Returns the curve that the key is on.
@@ -87,9 +89,9 @@ impl MontgomeryPrivate {
     /// A public key of small order is invalid, because it yields a secret of zeros for every private key (RFC
     /// 7748 section 6).
     pub(crate) fn agree(&self, public: &[u8], error_code: ReturnCode) -> Result<Blob> {
-        let public = self.curve.public_bytes(public, error_code)?;
+        let public = self.curve.extract_public_key(public, error_code)?;
 
-        // Only the keys of X25519 convert to arrays of 32 bytes.
+        // The conversions to arrays of 32 bytes succeed for X25519 keys, and fail for X448 keys.
         let secret = match (self.value[..].try_into(), public.try_into()) {
             (Ok(value), Ok(public)) => x25519(value, public).ok(),
             _ => x448(&self.value, public),
@@ -107,11 +109,12 @@ impl MontgomeryPublic {
     /// Creates a public key, and rejects points of small order. Every other value is a valid key, on the
     /// curve or on its twist.
     pub(crate) fn new(curve: &'static ByteCurve, bytes: &[u8]) -> Result<Self> {
-        let bytes = curve.public_bytes(bytes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
+        let bytes = curve.extract_public_key(bytes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
 
-        // Agreement with a point of small order fails for every private key, so a dummy key detects such
-        // points.
-        let dummy = MontgomeryPrivate { curve, value: Arc::new(Blob::zeroed(curve.len)), public: [].into() };
+        // Agreement with a point of small order fails for every private key, so a trial agreement with a
+        // dummy key detects such a point. The resulting secret is discarded.
+        let dummy =
+            MontgomeryPrivate { curve, value: Arc::new(Blob::zeroed(curve.key_len)), public: [].into() };
         dummy.agree(bytes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
 
         Ok(Self { curve, bytes: bytes.into() })
@@ -133,16 +136,16 @@ fn x448(value: &[u8], public: &[u8]) -> Option<Blob> {
     let value: Zeroizing<[u8; X448_KEY_LEN]> = Zeroizing::new(value.try_into().ok()?);
     let secret = Zeroizing::new(x448::x448(*value, public.try_into().ok()?)?);
 
-    // The `x448` crate also rejects points of small order. This second check guarantees that a secret of
-    // zeros is never returned.
+    // The `x448` crate has already rejected points of small order. The secret is checked for zeros anyway, so
+    // that this guarantee doesn't depend on the crate.
     if bool::from(secret[..].ct_eq(&[0; X448_KEY_LEN][..])) {
         return None;
     }
     Some(Blob::from(&secret[..]))
 }
 
-/// The family of key generation on Montgomery curves. Key agreement and wrapping use the same mechanisms as
-/// Weierstrass curves, so [`ec`] implements them.
+/// The algorithm family for key generation on Montgomery curves. Key agreement and key wrapping use the same
+/// mechanisms as on Weierstrass curves, so the [`ec`] module implements both.
 pub(crate) struct Montgomery;
 
 impl AlgorithmFamily for Montgomery {

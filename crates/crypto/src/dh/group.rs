@@ -1,4 +1,7 @@
-//! The domain parameters of Diffie-Hellman and DSA: a prime, a base and, if known, the order of the base.
+//! The domain parameters of Diffie-Hellman and DSA: a prime p, a base and, if known, the order of the base.
+//!
+//! X9.42 Diffie-Hellman (`KeyType::X942Dh`) and DSA keys state that order, which PKCS#11 calls the subprime.
+//! PKCS #3 Diffie-Hellman keys (`KeyType::Dh`) don't.
 
 use std::sync::OnceLock;
 
@@ -22,8 +25,8 @@ pub(crate) struct Group {
     pub(crate) key_type: KeyType,
     pub(crate) prime: Number,
     pub(crate) base: Number,
-    /// The order of the base. A PKCS #3 key has no subprime, so its order is known only for well-known
-    /// primes.
+    /// The order of the base. For a PKCS #3 key, the order is known only if the prime is one of the
+    /// well-known primes of RFC 7919 or RFC 3526.
     pub(crate) order: Option<Number>,
 }
 
@@ -72,7 +75,8 @@ impl Group {
             let problem = "has a subprime that isn't one of 160, 224 or 256 bits, as DSA needs it";
             return Err(invalid_group(error_code, problem));
         }
-        // DSA signing inverts the nonce with a method that is correct only for a prime order.
+        // Both numbers must really be prime. DSA signing inverts the nonce modulo the subprime, with a method
+        // that is correct only for a prime modulus.
         if !VERIFIED_GROUPS.are_primes(&self.prime, subprime)? {
             return Err(invalid_group(error_code, "has a prime or a subprime that fails the primality test"));
         }
@@ -90,7 +94,7 @@ impl Group {
     }
 
     /// Returns the length of the prime in bytes.
-    pub(crate) fn len(&self) -> usize {
+    pub(crate) fn prime_len(&self) -> usize {
         (self.prime.bits() as usize).div_ceil(8)
     }
 
@@ -108,9 +112,9 @@ impl Group {
         }
     }
 
-    /// Returns whether `value` is a valid public value: in the range 2 to p - 2 and, if the order is known,
-    /// in the subgroup of the base (NIST SP 800-56A section 5.6.2.3.1).
-    pub(crate) fn contains(&self, value: &Number) -> Result<bool> {
+    /// Returns whether `value` is a valid public value (NIST SP 800-56A section 5.6.2.3.1). The value must be
+    /// in the range 2 to p - 2. If the order is known, the value must also be in the subgroup of the base.
+    pub(crate) fn is_valid_public_value(&self, value: &Number) -> Result<bool> {
         if value.bits() < 2 || *value >= self.prime.sub_u64(1)? {
             return Ok(false);
         }
@@ -121,8 +125,8 @@ impl Group {
         })
     }
 
-    /// Generates a private value. For X9.42 and DSA, the value is below the subprime. For PKCS #3, it has at
-    /// most `bits` bits, or a default size that depends on the group.
+    /// Generates a private value. For X9.42 and DSA, the value is below the subprime, and `bits` is ignored.
+    /// For PKCS #3, the value has at most `bits` bits, whose default depends on the group.
     pub(crate) fn generate_private_value(&self, bits: Option<u32>) -> Result<Number> {
         if let Some(order) = &self.order
             && matches!(self.key_type, KeyType::X942Dh | KeyType::Dsa)
@@ -147,9 +151,11 @@ impl Group {
             return self.prime.bits() - 1;
         }
 
-        // If the order is known, twice the group's security strength suffices (NIST SP 800-56A section
-        // 5.6.1.1.1).
-        FFDHE.iter().find(|group| self.prime.bits() <= group.bits).map_or(416, |group| group.private_bits)
+        // If the order is known, a private value needs only twice as many bits as the group's security
+        // strength (NIST SP 800-56A section 5.6.1.1.1). The size is taken from the smallest FFDHE group that
+        // is at least as large as this group.
+        let [.., largest] = &FFDHE;
+        FFDHE.iter().find(|group| self.prime.bits() <= group.bits).unwrap_or(largest).private_bits
     }
 }
 
@@ -201,14 +207,18 @@ const FFDHE: [Ffdhe; 5] = [
 ];
 
 impl Ffdhe {
-    /// Computes the prime as RFC 7919 appendix A defines it: 2^b - 2^(b-64) + (floor(2^(b-130) e) + X) 2^64 -
-    /// 1.
+    /// Computes the prime from its definition in RFC 7919 appendix A, where e is Euler's number:
+    ///
+    /// ```text
+    /// p = 2^b - 2^(b-64) + (floor(2^(b-130) * e) + X) * 2^64 - 1
+    /// ```
     fn compute_prime(&self) -> std::result::Result<Number, AwsLcError> {
-        // The series is computed with extra low-order bits, which absorb the rounding errors of its
-        // divisions.
+        // The series for e is computed with extra low-order bits, which absorb the rounding errors of its
+        // divisions and are dropped afterward.
         const GUARD_BITS: u32 = 64;
 
-        // Euler's number e is the sum of 1/k! over all k. Each term is scaled by 2^(b-130).
+        // e is the sum of 1/k! over all k. Scaling each term by a power of two keeps the arithmetic in
+        // integers.
         let mut term = power_of_two(self.bits - 130 + GUARD_BITS)?;
         let mut e = power_of_two(self.bits - 130 + GUARD_BITS)?;
         let mut k = 1;
@@ -220,14 +230,14 @@ impl Ffdhe {
         let e = e.div(&power_of_two(GUARD_BITS)?)?;
 
         let middle = e.add(&Number::from_u64(self.offset)?)?.mul(&power_of_two(64)?)?;
-        // 2^b - 2^(b-64) equals 2^(b-64) (2^64 - 1).
+        // The first two terms of the definition are factored: 2^b - 2^(b-64) = 2^(b-64) * (2^64 - 1).
         let top = power_of_two(self.bits - 64)?.mul(&Number::from_u64(u64::MAX)?)?;
         top.add(&middle)?.sub_u64(1)
     }
 }
 
 /// Returns the prime of RFC 7919 with `bits` bits (ffdhe2048 to ffdhe8192), or `None` for any other size.
-pub(super) fn ffdhe(bits: u32) -> Option<&'static Number> {
+pub(super) fn ffdhe_prime(bits: u32) -> Option<&'static Number> {
     static PRIMES: OnceLock<Vec<Option<Number>>> = OnceLock::new();
     let primes = PRIMES.get_or_init(|| FFDHE.iter().map(|group| group.compute_prime().ok()).collect());
 
@@ -243,6 +253,6 @@ pub(super) fn power_of_two(exponent: u32) -> std::result::Result<Number, AwsLcEr
 
 /// Returns whether a prime is one of the safe primes of RFC 7919 or RFC 3526.
 fn is_well_known(prime: &Number) -> bool {
-    ffdhe(prime.bits()).is_some_and(|known| known == prime)
+    ffdhe_prime(prime.bits()).is_some_and(|known| known == prime)
         || ffi::rfc3526_prime(prime.bits()).is_some_and(|known| known == *prime)
 }

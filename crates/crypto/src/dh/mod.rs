@@ -1,4 +1,5 @@
-//! Finite-field Diffie-Hellman, in the variants of PKCS #3 and X9.42 (PKCS#11 3.2 section 6.4).
+//! Finite-field Diffie-Hellman (PKCS#11 3.2 section 6.4), in two variants. X9.42 keys state the order of
+//! their group in `CKA_SUBPRIME`, and PKCS #3 keys (`KeyType::Dh`) don't.
 
 mod group;
 mod parameters;
@@ -52,6 +53,7 @@ impl DhPrivate {
         let group = Group::from_attributes(key_type, attributes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
         let value = parse_value(attributes)?;
 
+        // If the order of the group is unknown, the prime is the best available upper bound.
         let limit = group.order.as_ref().unwrap_or(&group.prime);
         if value.bits() == 0 || value >= *limit {
             return Err(Error::new(
@@ -73,7 +75,7 @@ impl DhPrivate {
         Ok(DhPublic { group: Arc::clone(&self.group), value: Arc::new(value) })
     }
 
-    /// Returns the attributes of the key material.
+    /// Returns the group's attributes and `VALUE`, and for a PKCS #3 key also `VALUE_BITS`.
     pub(crate) fn attributes(&self) -> Attributes {
         let attributes = self.group.attributes().with(AttributeType::VALUE, self.value.to_bytes());
         if self.group.key_type == KeyType::Dh {
@@ -86,19 +88,22 @@ impl DhPrivate {
     /// Computes the shared secret with a peer's public value. The secret is padded to the length of the
     /// prime.
     fn agree(&self, public: &[u8]) -> Result<Blob> {
-        if public.len() > 2 * self.group.len() {
+        // This coarse limit leaves space for leading zeros. The exact range is checked after parsing.
+        if public.len() > 2 * self.group.prime_len() {
             return Err(invalid_peer_value());
         }
         let public = Number::from_bytes(public)?;
-        if !self.group.contains(&public)? {
+        if !self.group.is_valid_public_value(&public)? {
             return Err(invalid_peer_value());
         }
 
+        // If the group's order is unknown, a peer value of small order passes the check above, and can yield
+        // a secret of 1. A secret of 0 or 1 is predictable, so it's rejected.
         let secret = public.mod_exp(&self.value, &self.group.prime)?;
         if secret.bits() < 2 {
             return Err(invalid_peer_value());
         }
-        Ok(secret.to_padded(self.group.len())?)
+        Ok(secret.to_padded(self.group.prime_len())?)
     }
 }
 
@@ -107,7 +112,7 @@ impl DhPublic {
         let group = Group::from_attributes(key_type, attributes, ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
         let value = parse_value(attributes)?;
 
-        if !group.contains(&value)? {
+        if !group.is_valid_public_value(&value)? {
             return Err(Error::new(
                 ReturnCode::ATTRIBUTE_VALUE_INVALID,
                 "a public value of Diffie-Hellman must be from 2 to p - 2, and in the subgroup",
@@ -121,7 +126,7 @@ impl DhPublic {
         self.group.prime.bits()
     }
 
-    /// Returns the attributes of the key material.
+    /// Returns the group's attributes and `VALUE`.
     pub(crate) fn attributes(&self) -> Attributes {
         self.group.attributes().with(AttributeType::VALUE, self.value.to_bytes())
     }
@@ -145,7 +150,7 @@ pub(crate) struct Dh;
 impl AlgorithmFamily for Dh {
     fn derive(&self, op: &Operation<'_>, len: Option<usize>) -> Result<Blob> {
         let Key::DhPrivate(key) = op.key else { return Err(op.wrong_key()) };
-        let (kdf, shared, public) = match (op.spec.algorithm, op.params) {
+        let (kdf, shared_info, peer) = match (op.spec.algorithm, op.params) {
             (Algorithm::DhDerive, Params::Data(public)) => (None, &[][..], public),
             (Algorithm::X942Derive, Params::X942 { kdf, shared, public }) => {
                 (*kdf, shared.as_slice(), public)
@@ -153,9 +158,9 @@ impl AlgorithmFamily for Dh {
             _ => return Err(wrong_params(op.spec.name)),
         };
 
-        let secret = key.agree(public)?;
+        let secret = key.agree(peer)?;
         if let Some(kdf) = kdf {
-            return kdf::from_shared_secret(kdf, &secret, shared, len);
+            return kdf::from_shared_secret(kdf, &secret, shared_info, len);
         }
 
         let Some(len) = len else { return Ok(secret) };
@@ -169,10 +174,10 @@ impl AlgorithmFamily for Dh {
         check_no_params(keygen.params)?;
         let key_type = keygen.spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
         let group = Group::from_attributes(key_type, public_template, ReturnCode::DOMAIN_PARAMS_INVALID)?;
-        let bits = public_template.ulong(AttributeType::VALUE_BITS).map(u32::try_from).transpose();
-        let bits = bits.map_err(|_| ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
+        let value_bits = public_template.ulong(AttributeType::VALUE_BITS).map(u32::try_from).transpose();
+        let value_bits = value_bits.map_err(|_| ReturnCode::ATTRIBUTE_VALUE_INVALID)?;
 
-        let value = group.generate_private_value(bits)?;
+        let value = group.generate_private_value(value_bits)?;
         let key = DhPrivate { group: Arc::new(group), value: Arc::new(value) };
         let public = key.public()?;
 

@@ -1,10 +1,11 @@
-//! Generates domain parameters for Diffie-Hellman and DSA.
+//! Generates domain parameters for Diffie-Hellman and DSA: a prime p, a base and, except for PKCS #3
+//! Diffie-Hellman (`KeyType::Dh`), a subprime q. The subprime is the order of the base.
 
 use strongroom_model::{
     Algorithm, AttributeType, Attributes, Blob, Error, Hash, KeyType, Params, Result, ReturnCode, leniency,
 };
 
-use super::group::{ffdhe, power_of_two};
+use super::group::{ffdhe_prime, power_of_two};
 use crate::digest::digest;
 use crate::ffi::bignum::Number;
 use crate::ffi::prime::are_prime_searches_stopped;
@@ -19,8 +20,8 @@ const MAX_NEW_SAFE_PRIME_BITS: u32 = 1536;
 
 /// Generates parameters with the sizes in `PRIME_BITS` and, for X9.42 and DSA, `SUBPRIME_BITS`.
 ///
-/// Diffie-Hellman gets a group with a safe prime, unless the template requests a smaller subprime. DSA, and
-/// X9.42 with a smaller subprime, get a new subprime q and a new prime p such that q divides p - 1.
+/// For Diffie-Hellman, the result is a group with a safe prime, unless an X9.42 template requests a smaller
+/// subprime. In that case, and for DSA, both primes are generated such that q divides p - 1.
 pub(super) fn generate(keygen: &KeyGeneration<'_>, template: &Attributes) -> Result<Parameters> {
     let seeded = SeededGenerator::from_params(keygen)?;
     let bits = template.ulong(AttributeType::PRIME_BITS).ok_or_else(|| {
@@ -30,14 +31,17 @@ pub(super) fn generate(keygen: &KeyGeneration<'_>, template: &Attributes) -> Res
     let key_type = keygen.spec.key_type;
 
     let is_diffie_hellman = matches!(key_type, Some(KeyType::Dh | KeyType::X942Dh));
-    if is_diffie_hellman
-        && subprime_bits.is_none_or(|subprime_bits| subprime_bits.checked_add(1) == Some(bits))
-    {
-        return safe_prime_group(bits, key_type == Some(KeyType::X942Dh));
+    // The subprime of a safe prime is (p - 1) / 2, which has one bit less than p.
+    let allows_safe_prime =
+        subprime_bits.is_none_or(|subprime_bits| subprime_bits.checked_add(1) == Some(bits));
+    if is_diffie_hellman && allows_safe_prime {
+        let include_subprime = key_type == Some(KeyType::X942Dh);
+        return safe_prime_group(bits, include_subprime);
     }
 
     // The default sizes are those of FIPS 186-4 section 4.2.
     let subprime_bits = subprime_bits.unwrap_or(if bits <= 1024 { 160 } else { 256 });
+    // PKCS #3 parameters have no subprime, so a PKCS #3 template that requests a small one is rejected too.
     if key_type == Some(KeyType::Dh)
         || !(u64::from(min_prime_bits())..=MAX_NEW_PRIME_BITS).contains(&bits)
         || !bits.is_multiple_of(256)
@@ -51,15 +55,15 @@ pub(super) fn generate(keygen: &KeyGeneration<'_>, template: &Attributes) -> Res
     subprime_group(bits as u32, subprime_bits as u32, seeded)
 }
 
-/// Returns a group with a safe prime and the base 2. A small prime is generated, and a large prime is the
-/// well-known one of RFC 7919.
+/// Returns a group with a safe prime and the base 2. Up to `MAX_NEW_SAFE_PRIME_BITS`, the prime is newly
+/// generated. For a larger size, it's the well-known prime of RFC 7919.
 fn safe_prime_group(bits: u64, include_subprime: bool) -> Result<Parameters> {
     let min_bits = min_prime_bits();
     let prime_bits = u32::try_from(bits).unwrap_or(u32::MAX);
     let prime = if (min_bits..=MAX_NEW_SAFE_PRIME_BITS).contains(&prime_bits) {
         &ffi::generate_safe_prime(prime_bits)?
     } else {
-        ffdhe(prime_bits).ok_or_else(|| {
+        ffdhe_prime(prime_bits).ok_or_else(|| {
             unsupported_size(format!(
                 "there are groups of {min_bits} to 1536, 2048, 3072, 4096, 6144 and 8192 bits, not of {bits}"
             ))
@@ -77,12 +81,14 @@ fn safe_prime_group(bits: u64, include_subprime: bool) -> Result<Parameters> {
     Ok(Parameters { attributes, seed: Blob::new() })
 }
 
-/// Generates a group whose order is a subprime of `subprime_bits` bits.
+/// Generates a group whose order is a subprime of `subprime_bits` bits. With a `seeded` generator, the primes
+/// are derived from a seed. Otherwise AWS-LC generates them.
 fn subprime_group(bits: u32, subprime_bits: u32, seeded: Option<SeededGenerator>) -> Result<Parameters> {
     let Primes { prime, subprime, seed } = match seeded {
         Some(generator) => generator.generate_primes(bits, subprime_bits)?,
         None => {
             let subprime = ffi::generate_prime(subprime_bits, None)?;
+            // With p = 1 mod 2q, p is odd, and q divides p - 1.
             let prime = ffi::generate_prime(bits, Some(&subprime.add(&subprime)?))?;
             Primes { prime, subprime, seed: Blob::new() }
         }
@@ -106,7 +112,7 @@ fn unsupported_size(message: String) -> Error {
     Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message)
 }
 
-/// A prime p, a subprime that divides p - 1, and the seed from which both were generated, if any.
+/// A prime p and a subprime that divides p - 1. `seed` is empty unless both were derived from a seed.
 struct Primes {
     prime: Number,
     subprime: Number,
@@ -122,7 +128,7 @@ struct SeededGenerator {
 
 impl SeededGenerator {
     /// The number of Miller-Rabin rounds, which is more than FIPS 186-4 table C.1 requires.
-    const ROUNDS: u32 = 64;
+    const MILLER_RABIN_ROUNDS: u32 = 64;
 
     /// Validates the mechanism's parameters. Returns `None` for a mechanism that doesn't use a seed.
     fn from_params(keygen: &KeyGeneration<'_>) -> Result<Option<Self>> {
@@ -149,7 +155,8 @@ impl SeededGenerator {
         }
 
         loop {
-            // The candidate is the end of the seed's digest, with the highest and the lowest bit set.
+            // The candidate for the subprime is the end of the seed's digest. Setting the highest bit ensures
+            // its size, and setting the lowest bit makes it odd.
             let seed = random::blob(self.seed_len);
             let mut candidate = digest(self.hash, &[&seed]);
             candidate.drain(..candidate.len() - subprime_len);
@@ -157,7 +164,7 @@ impl SeededGenerator {
             candidate[subprime_len - 1] |= 1;
 
             let subprime = Number::from_bytes(&candidate)?;
-            if ffi::is_prime(&subprime, Self::ROUNDS)?
+            if ffi::is_prime(&subprime, Self::MILLER_RABIN_ROUNDS)?
                 && let Some(prime) = self.find_prime(&seed, &subprime, bits)?
             {
                 return Ok(Primes { prime, subprime, seed });
@@ -174,15 +181,17 @@ impl SeededGenerator {
 
         let mut counter = seed.to_vec();
         for _ in 0..4 * bits {
-            // Subtracting the remainder makes the candidate congruent to 1 modulo twice the subprime.
+            // Adding 1 and subtracting the remainder makes the candidate congruent to 1 modulo twice the
+            // subprime. The candidate is then odd, and the subprime divides the candidate minus 1.
             let x = Number::from_bytes(&self.next_candidate(&mut counter, bits as usize / 8))?;
             let remainder = x.modulo(&twice_subprime)?;
             let candidate = x.add(&one)?.sub(&remainder)?;
 
+            // This loop doesn't run in AWS-LC's cancelable search, so it checks for a shutdown itself.
             if are_prime_searches_stopped() {
                 return Err(AwsLcError.into());
             }
-            if candidate >= min_prime && ffi::is_prime(&candidate, Self::ROUNDS)? {
+            if candidate >= min_prime && ffi::is_prime(&candidate, Self::MILLER_RABIN_ROUNDS)? {
                 return Ok(Some(candidate));
             }
         }
@@ -218,6 +227,8 @@ fn increment(bytes: &mut [u8]) {
 
 /// Finds a generator of the subgroup whose order is `subprime` (FIPS 186-4 appendix A.2.1).
 fn find_base(prime: &Number, subprime: &Number) -> Result<Number> {
+    // Raising any number to the cofactor yields either 1 or a generator, so the first try nearly always
+    // succeeds.
     let cofactor = prime.sub_u64(1)?.div(subprime)?;
     for candidate in 2..100 {
         let base = Number::from_u64(candidate)?.mod_exp(&cofactor, prime)?;

@@ -1,7 +1,8 @@
-//! Tests the primes of DSA groups, and caches the groups that have passed.
+//! Tests whether the prime p and the subprime q of a DSA group are really prime, and caches the groups that
+//! have passed.
 //!
-//! A test takes up to a tenth of a second. The cache avoids repeating it, because many keys share a group,
-//! and every node parses every key.
+//! A test takes up to a tenth of a second. Without the cache, the same test would run many times, because
+//! many keys share a group, and every node of a cluster parses every key.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,11 +13,11 @@ use crate::ffi::AwsLcError;
 use crate::ffi::bignum::Number;
 use crate::ffi::dh::is_prime;
 
-/// The number of Miller-Rabin rounds for an imported subprime.
+/// The number of Miller-Rabin rounds for the subprime q.
 const SUBPRIME_ROUNDS: u32 = 40;
-/// The number of Miller-Rabin rounds for an imported prime. Each round takes milliseconds.
+/// The number of Miller-Rabin rounds for the prime p. It's lower, because each round takes milliseconds.
 const PRIME_ROUNDS: u32 = 8;
-/// The maximum number of groups in the cache.
+/// The maximum number of groups in the cache. When the cache is full, the oldest group is evicted.
 const MAX_GROUPS: usize = 32;
 
 /// The groups that have passed the primality test in this process.
@@ -30,7 +31,8 @@ impl PrimalityCache {
         Self(Mutex::new(VecDeque::new()))
     }
 
-    /// Returns whether both numbers are prime, and skips the test for a cached group.
+    /// Returns whether both numbers are prime. Skips the test for a cached group, and caches a group that
+    /// passes.
     pub(super) fn are_primes(&self, prime: &Number, subprime: &Number) -> Result<bool, AwsLcError> {
         let group = [prime.to_bytes(), subprime.to_bytes()];
         if self.groups().contains(&group) {

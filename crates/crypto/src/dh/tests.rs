@@ -1,6 +1,6 @@
 use strongroom_model::{Mechanism, MechanismType, ObjectClass, unhex};
 
-use super::group::ffdhe;
+use super::group::ffdhe_prime;
 use super::*;
 use crate::ffi::dh as ffi;
 use crate::{derive, generate_pair, generate_parameters};
@@ -8,10 +8,10 @@ use crate::{derive, generate_pair, generate_parameters};
 /// RFC 7919 appendix A.1, the first and the last bytes of ffdhe2048.
 #[test]
 fn primes_are_those_of_their_rfc() {
-    let prime = ffdhe(2048).unwrap().to_bytes();
+    let prime = ffdhe_prime(2048).unwrap().to_bytes();
     assert_eq!(prime[..24], unhex("ffffffffffffffffadf85458a2bb4a9aafdc5620273d3cf1"));
     assert_eq!(prime[240..], unhex("886b423861285c97ffffffffffffffff"));
-    assert!(ffdhe(1024).is_none());
+    assert!(ffdhe_prime(1024).is_none());
 }
 
 fn group(bits: u64) -> Attributes {

@@ -17,7 +17,7 @@ pub enum Encoded {
     EncryptedPrivateKey,
     /// A public key, as a SubjectPublicKeyInfo.
     PublicKey(Blob),
-    /// A certificate or a certificate request. Their outermost tags are the same.
+    /// A certificate or a certificate request. The two can't be distinguished by their outermost tags.
     Signed,
     /// A PKCS#12 file, which contains keys and certificates.
     Pkcs12,
@@ -38,13 +38,17 @@ impl Encoded {
         let fields = sequence_fields(der)?;
         let tags: Vec<Tag> = fields.iter().map(Tagged::tag).collect();
 
+        // The order of the arms matters, because the pattern for PKCS#12 would also match a PKCS#8 key.
         Ok(match tags[..] {
             [Tag::Integer, Tag::Sequence, Tag::OctetString, ..] => Self::PrivateKey(Blob::from(der)),
+            // An ECPrivateKey of SEC 1 has a version, the private value, and optional fields.
             [Tag::Integer, Tag::OctetString, ..] => convert_sec1(der, &fields[2..])?,
+            // An RSAPublicKey of PKCS#1 has the modulus and the exponent.
             [Tag::Integer, Tag::Integer] => {
                 Self::PublicKey(spki::encode_info(pkcs1::ALGORITHM_ID, der)?.into())
             }
-            // An RSAPrivateKey has a version and eight numbers, whereas a DSA key has a version and five.
+            // An RSAPrivateKey of PKCS#1 has a version and eight numbers. The exact count excludes a DSA key,
+            // which has a version and five numbers.
             _ if tags == [Tag::Integer; 9] => Self::PrivateKey(pkcs8::encode_info(pkcs1::ALGORITHM_ID, der)?),
             [Tag::Sequence, Tag::OctetString] => Self::EncryptedPrivateKey,
             [Tag::Sequence, Tag::BitString] => Self::PublicKey(Blob::from(der)),

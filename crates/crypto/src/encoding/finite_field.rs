@@ -1,5 +1,7 @@
-//! The algorithm identifiers of DSA and Diffie-Hellman keys, whose parameters contain the key's group. PKCS#8
-//! and SubjectPublicKeyInfo use the same identifiers.
+//! The algorithm identifiers of DSA and Diffie-Hellman keys, for both PKCS#8 and SubjectPublicKeyInfo.
+//!
+//! The parameters of such an identifier contain the key's group: the prime, the base and, except in PKCS #3,
+//! the subprime, which is the order of the base.
 
 use p256::pkcs8::der::asn1::{AnyRef, ObjectIdentifier, UintRef};
 use p256::pkcs8::der::{self, Decode, Encode, Reader, SliceReader, Tag, Tagged};
@@ -14,7 +16,7 @@ pub(super) struct GroupAlgorithm {
     /// The name of the algorithm in error messages.
     name: &'static str,
     oid: ObjectIdentifier,
-    /// The numbers of the group, in the order of their encoding.
+    /// The attributes that hold the group's numbers, in the order in which the numbers are encoded.
     numbers: &'static [AttributeType],
 }
 
@@ -26,7 +28,7 @@ pub(super) const DSA: GroupAlgorithm = GroupAlgorithm {
     numbers: &[AttributeType::PRIME, AttributeType::SUBPRIME, AttributeType::BASE],
 };
 
-/// Diffie-Hellman of PKCS #3.
+/// PKCS #3 Diffie-Hellman.
 const PKCS3_DH: GroupAlgorithm = GroupAlgorithm {
     key_type: KeyType::Dh,
     name: "Diffie-Hellman",
@@ -34,7 +36,7 @@ const PKCS3_DH: GroupAlgorithm = GroupAlgorithm {
     numbers: &[AttributeType::PRIME, AttributeType::BASE],
 };
 
-/// Diffie-Hellman of X9.42 (RFC 3279 section 2.3.3).
+/// X9.42 Diffie-Hellman (RFC 3279 section 2.3.3).
 const X942_DH: GroupAlgorithm = GroupAlgorithm {
     key_type: KeyType::X942Dh,
     name: "Diffie-Hellman",
@@ -83,7 +85,8 @@ impl GroupAlgorithm {
             group.set(*attribute, UintRef::decode(&mut reader).ok()?.as_bytes());
         }
 
-        // Diffie-Hellman parameters can end with optional fields, which are ignored. DSA has none.
+        // Trailing data is an error only for DSA. Diffie-Hellman parameters may end with optional fields,
+        // which are ignored.
         if self.key_type == KeyType::Dsa {
             reader.finish().ok()?;
         }

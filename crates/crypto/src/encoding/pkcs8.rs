@@ -33,7 +33,7 @@ const EC_PUBLIC_KEY_TAG: TagNumber = TagNumber(1);
 type Decoded = (KeyType, Attributes, Key);
 
 /// Encodes a private key in DER. The encoding includes the public point of an EC key, and the seed of a key
-/// that was derived from a seed.
+/// that was derived from a seed. SoftHSM mode omits the public point.
 ///
 /// # Errors
 /// `KEY_NOT_WRAPPABLE` if the key isn't a private key.
@@ -50,7 +50,7 @@ pub fn to_pkcs8(key: &Key) -> Result<Blob> {
         Key::MontgomeryPrivate(key) => encode_rfc8410(key.curve(), &key.value()),
         Key::MlKemPrivate(key) => encode_seeded(key.set(), key.seed(), &key.value()?),
         Key::MlDsaPrivate(key) => encode_seeded(key.set(), key.seed(), &key.value()?),
-        // The private key field of SLH-DSA is the raw key (RFC 9909 section 6).
+        // Unlike ML-KEM and ML-DSA, SLH-DSA puts the raw key into the privateKey field (RFC 9909 section 6).
         Key::SlhDsaPrivate(key) => encode_with_set(key.set(), &key.value()),
         _ => {
             return Err(Error::new(
@@ -62,14 +62,14 @@ pub fn to_pkcs8(key: &Key) -> Result<Blob> {
     encoded.map_err(unencodable)
 }
 
-/// Re-encodes a result of [`to_pkcs8`] with only the key's seed, without the expanded key.
+/// Re-encodes an ML-KEM or ML-DSA key from [`to_pkcs8`], so that it contains the seed but no expanded key.
 ///
 /// # Errors
 /// `WRAPPED_KEY_INVALID` if the key has no seed.
 pub fn seed_to_pkcs8(der: &[u8]) -> Result<Blob> {
     let info = decode_info(der).map_err(malformed)?;
-    let (seed, _) = seeded::decode(info.private_key.as_bytes()).map_err(malformed)?;
-    let seed = seed.ok_or_else(|| malformed("the key has no seed"))?;
+    let parts = seeded::decode(info.private_key.as_bytes()).map_err(malformed)?;
+    let seed = parts.seed.ok_or_else(|| malformed("the key has no seed"))?;
 
     let private_key = seeded::encode_seed(seed).map_err(unencodable)?;
     encode_info(info.algorithm, &private_key).map_err(unencodable)
@@ -113,12 +113,12 @@ pub fn parse_pkcs8(der: &[u8]) -> Result<(KeyType, Attributes, Key)> {
     }
 }
 
-/// Encodes a PrivateKeyInfo from its algorithm and its private key field.
+/// Encodes a PrivateKeyInfo from its algorithm and the content of its privateKey field.
 pub(super) fn encode_info(algorithm: AlgorithmIdentifierRef<'_>, key: &[u8]) -> der::Result<Blob> {
     Ok(PrivateKeyInfoRef::new(algorithm, OctetStringRef::new(key)?).to_der()?.into())
 }
 
-/// Decodes a PrivateKeyInfo that may be followed by less than one AES block of zero padding.
+/// Decodes a PrivateKeyInfo. Trailing zeros are accepted as padding if they're shorter than an AES block.
 fn decode_info(der: &[u8]) -> der::Result<PrivateKeyInfoRef<'_>> {
     let mut reader = SliceReader::new(der)?;
     let info = PrivateKeyInfoRef::decode(&mut reader)?;
@@ -166,7 +166,7 @@ fn decode_rsa(info: &PrivateKeyInfoRef<'_>) -> Result<Decoded> {
         .with(AttributeType::EXPONENT_1, key.exponent1.as_bytes())
         .with(AttributeType::EXPONENT_2, key.exponent2.as_bytes())
         .with(AttributeType::COEFFICIENT, key.coefficient.as_bytes());
-    validate(KeyType::Rsa, attributes, None)
+    parse_and_validate(KeyType::Rsa, attributes, None)
 }
 
 fn encode_ec(curve: &Curve, value: &[u8], point: &[u8]) -> der::Result<Blob> {
@@ -177,11 +177,12 @@ fn encode_ec(curve: &Curve, value: &[u8], point: &[u8]) -> der::Result<Blob> {
     };
     let value = OctetStringRef::new(value)?;
 
+    // The capacity suffices for the largest curve, so no reallocation leaves an unwiped copy of the key.
     let mut content = Zeroizing::new(Vec::with_capacity(256));
     EC_VERSION.encode_to_vec(&mut content)?;
     value.encode_to_vec(&mut content)?;
-    // The public key is optional (RFC 5915 section 3). SoftHSM mode omits it, to match SoftHSM's wrapped
-    // keys.
+    // The public key is optional (RFC 5915 section 3). When `leniency` is enabled to imitate SoftHSM, the
+    // field is omitted, so that wrapped keys have the same content as SoftHSM's.
     if !leniency::is_enabled() {
         public_key.encode_to_vec(&mut content)?;
     }
@@ -194,16 +195,18 @@ fn decode_ec(info: &PrivateKeyInfoRef<'_>) -> Result<Decoded> {
     let curve = Curve::from_parameters(info.algorithm.parameters).map_err(as_invalid_key)?;
     let key = EcPrivateKey::decode(info.private_key.as_bytes()).map_err(malformed)?;
 
-    // The ECPrivateKey may repeat the curve of the algorithm identifier.
+    // The ECPrivateKey may name its curve a second time, and must then agree with the algorithm identifier.
+    // Curves are statics, so equal curves have the same address.
     if key.curve.is_some() && !Curve::from_parameters(key.curve).is_ok_and(|inner| std::ptr::eq(inner, curve))
     {
         return Err(invalid_key("the key names two elliptic curves"));
     }
 
+    // The round trip through `EcPrivate` pads the value to the length of the curve's order.
     let value = EcPrivate::new(curve, key.value).map_err(as_invalid_key)?.value()?;
     let attributes =
         Attributes::new().with(AttributeType::EC_PARAMS, curve.params()).with(AttributeType::VALUE, value);
-    validate(KeyType::Ec, attributes, key.point)
+    parse_and_validate(KeyType::Ec, attributes, key.point)
 }
 
 /// The fields of an ECPrivateKey (RFC 5915 section 3).
@@ -236,9 +239,9 @@ impl<'a> EcPrivateKey<'a> {
 }
 
 /// Encodes a key on an Edwards or Montgomery curve (RFC 8410 section 7). Like most implementations, this
-/// function writes version 1, which omits the public key.
+/// function writes version 1 of the format, which has no field for the public key.
 fn encode_rfc8410(curve: &ByteCurve, value: &[u8]) -> der::Result<Blob> {
-    // The private key field, an OCTET STRING, contains the key in a second OCTET STRING.
+    // The format has two nested OCTET STRINGs. This is the inner one, and `encode_info` adds the outer one.
     let private_key = Zeroizing::new(octet_string(value));
     encode_info(AlgorithmIdentifierRef { oid: curve.oid, parameters: None }, &private_key)
 }
@@ -248,8 +251,9 @@ fn decode_rfc8410(info: &PrivateKeyInfoRef<'_>, curve: &ByteCurve) -> Result<Dec
 
     let value = <&OctetStringRef>::from_der(info.private_key.as_bytes()).map_err(malformed)?.as_bytes();
     let attributes = byte_curve::private_attributes(&curve.params(), value);
+    // A BIT STRING that isn't a whole number of bytes becomes an empty key, which then fails to match.
     let public_key = info.public_key.map(|bits| bits.as_bytes().unwrap_or_default());
-    validate(curve.form.key_type(), attributes, public_key)
+    parse_and_validate(curve.form.key_type(), attributes, public_key)
 }
 
 /// Encodes a DSA or Diffie-Hellman key, whose private key field is an INTEGER (PKCS#11 3.2 section 6.7).
@@ -265,7 +269,11 @@ fn decode_finite_field(info: &PrivateKeyInfoRef<'_>, algorithm: &GroupAlgorithm)
         .ok_or_else(|| malformed(algorithm.invalid_group_message()))?;
     let value = UintRef::from_der(info.private_key.as_bytes()).map_err(malformed)?;
 
-    validate(algorithm.key_type, group.with(AttributeType::VALUE, Blob::from(value.as_bytes())), None)
+    parse_and_validate(
+        algorithm.key_type,
+        group.with(AttributeType::VALUE, Blob::from(value.as_bytes())),
+        None,
+    )
 }
 
 /// Encodes an ML-KEM or ML-DSA key.
@@ -282,7 +290,7 @@ fn encode_with_set(set: impl ParameterSet, private_key: &[u8]) -> der::Result<Bl
 /// Decodes an ML-KEM or ML-DSA key.
 fn decode_seeded(info: &PrivateKeyInfoRef<'_>, key_type: KeyType, set: impl ParameterSet) -> Result<Decoded> {
     check_no_parameters(info, set.name())?;
-    let (seed, expanded) = seeded::decode(info.private_key.as_bytes()).map_err(malformed)?;
+    let seeded::Parts { seed, expanded } = seeded::decode(info.private_key.as_bytes()).map_err(malformed)?;
 
     let mut attributes = Attributes::new().with(AttributeType::PARAMETER_SET, set.number());
     if let Some(seed) = seed {
@@ -291,14 +299,14 @@ fn decode_seeded(info: &PrivateKeyInfoRef<'_>, key_type: KeyType, set: impl Para
     if let Some(expanded) = expanded {
         attributes.set(AttributeType::VALUE, expanded);
     }
-    validate(key_type, attributes, None)
+    parse_and_validate(key_type, attributes, None)
 }
 
 fn decode_slh_dsa(info: &PrivateKeyInfoRef<'_>, set: strongroom_slhdsa::Set) -> Result<Decoded> {
     check_no_parameters(info, set.name())?;
 
     let value = Blob::from(info.private_key.as_bytes());
-    validate(KeyType::SlhDsa, parameter_set::private_attributes(set, None, value), None)
+    parse_and_validate(KeyType::SlhDsa, parameter_set::private_attributes(set, None, value), None)
 }
 
 fn check_no_parameters(info: &PrivateKeyInfoRef<'_>, algorithm_name: &str) -> Result<()> {
@@ -308,9 +316,13 @@ fn check_no_parameters(info: &PrivateKeyInfoRef<'_>, algorithm_name: &str) -> Re
     Ok(())
 }
 
-/// Parses decoded attributes, which checks that the components are consistent. If the encoding included a
-/// `public_key`, also checks that it matches the private key.
-fn validate(key_type: KeyType, attributes: Attributes, public_key: Option<&[u8]>) -> Result<Decoded> {
+/// Parses the decoded attributes into a key, and thereby checks that its components are consistent. If the
+/// encoding included a `public_key`, also checks that it belongs to the private key.
+fn parse_and_validate(
+    key_type: KeyType,
+    attributes: Attributes,
+    public_key: Option<&[u8]>,
+) -> Result<Decoded> {
     let key = Key::from_attributes(ObjectClass::PrivateKey, key_type, &attributes).map_err(as_invalid_key)?;
 
     if let Some(public_key) = public_key
@@ -330,10 +342,13 @@ fn matches_public_key(key: &Key, public_key: &[u8]) -> Result<bool> {
         }
         Key::EdwardsPrivate(key) => key.public_bytes() == public_key,
         Key::MontgomeryPrivate(key) => key.public_bytes() == public_key,
+        // The decoders of the other key types pass no public key.
         _ => true,
     })
 }
 
+/// Returns a `WRAPPED_KEY_INVALID` error. PKCS#11 receives PKCS#8 only as the content of a wrapped key, so
+/// this is the code for invalid encodings.
 fn invalid_key(message: impl Into<String>) -> Error {
     Error::new(ReturnCode::WRAPPED_KEY_INVALID, message)
 }
@@ -342,8 +357,8 @@ fn as_invalid_key(error: Error) -> Error {
     Error { code: ReturnCode::WRAPPED_KEY_INVALID, ..error }
 }
 
-/// Returns the error for data that isn't valid PKCS#8. Including an error of the DER decoder reveals no
-/// secret, because its messages contain positions and tags, but no values.
+/// Returns the error for data that isn't valid PKCS#8. `problem` may be an error of the DER decoder. That
+/// reveals no secret, because the decoder's messages contain positions and tags, but no values.
 fn malformed(problem: impl std::fmt::Display) -> Error {
     invalid_key(format!("this isn't the PKCS#8 encoding of a private key: {problem}"))
 }

@@ -29,8 +29,10 @@ pub fn from_public_key_info(der: &[u8]) -> Result<(KeyType, Attributes)> {
     let key_bytes = info.subject_public_key.as_bytes().ok_or_else(|| malformed("bits are left over"))?;
     let (key_type, attributes) = decode_key(info.algorithm, key_bytes)?;
 
-    // Shorter RSA keys can be imported only as attributes, because their signatures can't be trusted.
+    // Parsing validates the key.
     let key = Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes)?;
+    // Parsing accepts RSA keys below `MIN_RSA_BITS`, so that applications can import them as attributes. They
+    // are rejected here, because their signatures can't be trusted.
     if key_type == KeyType::Rsa && key.size() < MIN_RSA_BITS {
         return Err(malformed(format!("an RSA key of {} bits is too short", key.size())));
     }
@@ -66,7 +68,7 @@ fn decode_key(algorithm: AlgorithmIdentifierRef<'_>, key: &[u8]) -> Result<(KeyT
     let Some(decoded) = decode_raw_key(algorithm.oid, key) else {
         return Err(malformed(format!("the algorithm {} isn't supported", algorithm.oid)));
     };
-    // For the algorithms with raw keys, even NULL is invalid as a parameter.
+    // The algorithms with raw keys require the parameters to be absent, so even NULL is rejected.
     if algorithm.parameters.is_some() {
         return Err(malformed("the algorithm has no parameters"));
     }
@@ -120,7 +122,8 @@ pub(crate) fn encode_dh(key: &DhPublic) -> der::Result<Vec<u8>> {
         .with_identifier(&attributes, |algorithm| encode_info(algorithm, &value))
 }
 
-/// Encodes a DSA public key from the attributes of its group and its public value.
+/// Encodes a DSA public key. `group` supplies `PRIME`, `SUBPRIME` and `BASE`, and `value` is the public
+/// value.
 pub(crate) fn encode_dsa(group: &Attributes, value: &[u8]) -> der::Result<Vec<u8>> {
     let value = UintRef::new(value)?.to_der()?;
     finite_field::DSA.with_identifier(group, |algorithm| encode_info(algorithm, &value))
@@ -131,8 +134,8 @@ pub(super) fn encode_info(algorithm: AlgorithmIdentifierRef<'_>, key: &[u8]) -> 
     SubjectPublicKeyInfoRef { algorithm, subject_public_key: BitStringRef::from_bytes(key)? }.to_der()
 }
 
-/// Returns the error for data that isn't a valid public key. `problem` may be an error of the DER decoder,
-/// whose messages contain positions and tags, but no values.
+/// Returns the error for data that isn't a valid public key. `problem` may be an error of the DER decoder.
+/// That reveals none of the data, because the decoder's messages contain positions and tags, but no values.
 fn malformed(problem: impl std::fmt::Display) -> Error {
     Error::new(
         ReturnCode::ATTRIBUTE_VALUE_INVALID,

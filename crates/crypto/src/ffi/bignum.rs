@@ -76,6 +76,7 @@ impl Number {
     pub(crate) fn to_bytes(&self) -> Blob {
         // SAFETY: `self` owns a valid `BIGNUM`, which the call only reads.
         let len = unsafe { BN_num_bytes(self.as_ptr()) } as usize;
+        // The number fits into its own length, so the fallback is unreachable.
         self.to_padded(len).unwrap_or_default()
     }
 
@@ -118,6 +119,7 @@ impl Number {
         Ok(difference)
     }
 
+    /// Returns `self - subtrahend`. AWS-LC doesn't reject a negative result.
     pub(crate) fn sub_u64(&self, subtrahend: u64) -> Result<Self, AwsLcError> {
         let difference = self.try_clone()?;
         // SAFETY: `difference` owns a valid `BIGNUM` that isn't shared yet.
@@ -230,7 +232,7 @@ impl Number {
         self.0.as_ptr()
     }
 
-    /// Gives up ownership. Whoever receives the pointer must free the `BIGNUM`.
+    /// Gives up ownership. The receiver of the pointer must free the `BIGNUM`.
     pub(super) fn into_raw(self) -> *mut BIGNUM {
         let number = self.as_ptr();
         std::mem::forget(self);

@@ -33,6 +33,7 @@ pub(crate) struct Ed25519(Zeroizing<[u8; 2 * KEY_LEN]>);
 impl Ed25519 {
     pub(crate) fn from_seed(seed: &[u8; KEY_LEN]) -> Self {
         let mut key = Self(Zeroizing::new([0; 2 * KEY_LEN]));
+        // AWS-LC requires a separate output for the public key, but also stores the public key in `key`.
         let mut public = [0; KEY_LEN];
         // SAFETY: The arrays have the lengths that AWS-LC accesses: 32 bytes for the public key and the seed,
         // and 64 bytes for the private key.
@@ -113,7 +114,7 @@ pub(crate) fn verify(
     check(code).is_ok()
 }
 
-/// Checks that the input of Ed25519ph has the length of a SHA-512 digest.
+/// Converts the input of Ed25519ph to an array. Fails unless the input has the length of a SHA-512 digest.
 fn as_prehash(message: &[u8]) -> Result<&[u8; PREHASH_LEN], AwsLcError> {
     message.try_into().map_err(|_| AwsLcError)
 }

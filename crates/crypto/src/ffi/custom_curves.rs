@@ -3,8 +3,9 @@
 //! AWS-LC computes on these curves with its generic code, as it does on secp256k1. The generic code takes
 //! constant time, but is slower than the specialized code for the other NIST curves.
 //!
-//! AWS-LC warns against custom curves, because it doesn't validate their parameters. The curves here are
-//! standardized, a test compares their parameters with OpenSSL's, and users can't add curves.
+//! AWS-LC warns against custom curves, because it doesn't validate their parameters. That risk doesn't apply
+//! here: all curves are standardized, a test compares their parameters with OpenSSL's, and users can't add
+//! curves.
 
 use std::ptr::{self, NonNull};
 use std::sync::OnceLock;
@@ -21,15 +22,15 @@ use super::{AwsLcError, check, non_null};
 /// field element.
 pub(crate) struct CustomCurve {
     /// The length of a field element in bytes.
-    pub(super) len: usize,
+    pub(super) field_len: usize,
     /// The prime p, the coefficients a and b, the generator's x and y, and the order, in big-endian hex.
     parameters: [&'static str; 6],
     group: OnceLock<Group>,
 }
 
 impl CustomCurve {
-    const fn new(len: usize, parameters: [&'static str; 6]) -> Self {
-        Self { len, parameters, group: OnceLock::new() }
+    const fn new(field_len: usize, parameters: [&'static str; 6]) -> Self {
+        Self { field_len, parameters, group: OnceLock::new() }
     }
 
     /// Returns the curve's `EC_GROUP`, which is created on first use and never freed. If creating the group
@@ -39,6 +40,7 @@ impl CustomCurve {
             Some(group) => group,
             None => {
                 let group = self.create_group()?;
+                // If another thread has stored a group in the meantime, this one is dropped.
                 self.group.get_or_init(|| group)
             }
         };

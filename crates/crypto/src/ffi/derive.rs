@@ -3,7 +3,7 @@
 use aws_lc_sys as c;
 use strongroom_model::Hash;
 
-use super::{AwsLcError, check, md};
+use super::{AwsLcError, check, evp_md};
 
 /// Fills `out` with PBKDF2, using the HMAC of `hash` as the PRF.
 pub(crate) fn pbkdf2(
@@ -13,7 +13,7 @@ pub(crate) fn pbkdf2(
     iterations: u32,
     out: &mut [u8],
 ) -> Result<(), AwsLcError> {
-    // SAFETY: Each pointer is passed with the length of its slice, and `md` returns a static descriptor.
+    // SAFETY: Each pointer is passed with the length of its slice, and `evp_md` returns a static descriptor.
     check(unsafe {
         c::PKCS5_PBKDF2_HMAC(
             password.as_ptr().cast(),
@@ -21,7 +21,7 @@ pub(crate) fn pbkdf2(
             salt.as_ptr(),
             salt.len(),
             iterations,
-            md(hash),
+            evp_md(hash),
             out.len(),
             out.as_mut_ptr(),
         )
@@ -39,7 +39,7 @@ pub(crate) fn tls_prf(
     out: &mut [u8],
 ) -> Result<(), AwsLcError> {
     // SAFETY: `EVP_md5_sha1` has no preconditions, and returns a pointer to static data.
-    let digest = hash.map_or_else(|| unsafe { c::EVP_md5_sha1() }, md);
+    let digest = hash.map_or_else(|| unsafe { c::EVP_md5_sha1() }, evp_md);
 
     // SAFETY: Each pointer is passed with the length of its slice, and `digest` is a static descriptor.
     check(unsafe {

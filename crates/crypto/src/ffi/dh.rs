@@ -1,11 +1,12 @@
-//! The numbers that Diffie-Hellman needs: well-known primes, new primes, and random exponents.
+//! Well-known primes, prime generation, primality tests and random numbers, mainly for Diffie-Hellman and
+//! DSA.
 
 use std::ptr;
 
 use aws_lc_sys as c;
 
 use super::bignum::Number;
-use super::prime::{Congruence, PrimeSpec, search};
+use super::prime::{Congruence, PrimeSpec, always_proceed, search};
 use super::{AwsLcError, check, take_error};
 
 /// Returns the MODP prime of RFC 3526 with `bits` bits, or `None` if the RFC has no prime of that size.
@@ -35,19 +36,19 @@ pub(crate) fn random_in_range(min: u64, limit: &Number) -> Result<Number, AwsLcE
     Ok(number)
 }
 
-/// Generates a prime. If there is a `modulus`, the prime is congruent to 1 modulo that number.
+/// Generates a prime of `bits` bits. If `modulus` is given, the prime is congruent to 1 modulo that number.
 pub(crate) fn generate_prime(bits: u32, modulus: Option<&Number>) -> Result<Number, AwsLcError> {
     let one = Number::from_u64(1)?;
     let congruence = modulus.map(|modulus| Congruence { modulus, remainder: &one });
-    search(PrimeSpec { bits, is_safe: false, congruence }, &mut || true)
+    search(PrimeSpec { bits, is_safe: false, congruence }, &mut always_proceed)
 }
 
 /// Generates a safe prime p for which 2 generates the subgroup of order (p - 1) / 2.
 pub(crate) fn generate_safe_prime(bits: u32) -> Result<Number, AwsLcError> {
-    // 23 mod 24 combines two conditions. With p = 7 mod 8, the base 2 is a square, so it generates the
-    // subgroup. And every large safe prime has p = 2 mod 3.
+    // Requiring p = 23 mod 24 combines two conditions. The first is p = 7 mod 8, which makes 2 a square, and
+    // thus a generator of the subgroup. The second is p = 2 mod 3, which holds for every large safe prime.
     let congruence = Congruence { modulus: &Number::from_u64(24)?, remainder: &Number::from_u64(23)? };
-    search(PrimeSpec { bits, is_safe: true, congruence: Some(congruence) }, &mut || true)
+    search(PrimeSpec { bits, is_safe: true, congruence: Some(congruence) }, &mut always_proceed)
 }
 
 /// Returns whether a number passes `rounds` Miller-Rabin rounds with random witnesses. A composite number
@@ -55,11 +56,19 @@ pub(crate) fn generate_safe_prime(bits: u32) -> Result<Number, AwsLcError> {
 pub(crate) fn is_prime(number: &Number, rounds: u32) -> Result<bool, AwsLcError> {
     let rounds = i32::try_from(rounds).map_err(|_| take_error())?;
 
+    let do_trial_division = 1;
     let mut passed = 0;
     // SAFETY: `number` owns a valid `BIGNUM`, and `passed` is a local. A null `BN_CTX` makes AWS-LC create
     // its own, and the callback is optional.
     check(unsafe {
-        c::BN_primality_test(&raw mut passed, number.as_ptr(), rounds, ptr::null_mut(), 1, ptr::null_mut())
+        c::BN_primality_test(
+            &raw mut passed,
+            number.as_ptr(),
+            rounds,
+            ptr::null_mut(),
+            do_trial_division,
+            ptr::null_mut(),
+        )
     })?;
     Ok(passed == 1)
 }

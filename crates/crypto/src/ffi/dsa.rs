@@ -37,8 +37,8 @@ impl Drop for Key {
 }
 
 impl Key {
-    /// Creates a public key, or a private key if there is a `private` value. The caller must have validated
-    /// the group.
+    /// Creates a private key if `private` is given, and otherwise a public key. The caller must have
+    /// validated the group.
     pub(crate) fn new(
         group: Group<'_>,
         public: &Number,
@@ -48,7 +48,7 @@ impl Key {
         let key = non_null(unsafe { c::DSA_new() })?;
         let key = Self { key, order_len: (group.order.bits() as usize).div_ceil(8) };
 
-        // The `DSA` takes ownership of its numbers, so it gets copies.
+        // The `DSA` takes ownership of the numbers that are passed to it, so the borrowed numbers are copied.
         let prime = group.prime.try_clone()?;
         let order = group.order.try_clone()?;
         let base = group.base.try_clone()?;
@@ -109,6 +109,7 @@ impl Key {
             )
         };
         if code != 1 || valid != 1 {
+            // The call only clears AWS-LC's error queue. An error counts as an invalid signature.
             take_error();
             return false;
         }

@@ -33,13 +33,13 @@ pub(crate) enum Group {
 impl Group {
     /// Returns the length of a field element in bytes. On all supported curves, the order has the same
     /// length.
-    pub(crate) const fn len(self) -> usize {
+    pub(crate) const fn field_len(self) -> usize {
         match self {
             Self::P224 => 28,
             Self::P256 | Self::Secp256k1 => 32,
             Self::P384 => 48,
             Self::P521 => 66,
-            Self::CustomCurve(curve) => curve.len,
+            Self::CustomCurve(curve) => curve.field_len,
         }
     }
 
@@ -76,11 +76,12 @@ impl Group {
     }
 }
 
-/// A public or private key. A private key also has its public point.
+/// A public or private key. A private key includes its public point.
 pub(crate) struct EcKey {
     key: NonNull<EC_KEY>,
     group: Group,
-    /// The cached result of [`Self::public_point`], which takes about a third as long as a signature.
+    /// The cached result of [`Self::public_point`]. Encoding the point takes about a third as long as
+    /// signing.
     public_point: OnceLock<Vec<u8>>,
 }
 
@@ -140,7 +141,7 @@ impl EcKey {
             return Ok(cached.clone());
         }
 
-        let mut bytes = vec![0; 1 + 2 * self.group.len()];
+        let mut bytes = vec![0; 1 + 2 * self.group.field_len()];
         // SAFETY: `self` owns the key, which keeps its public point alive. The point is checked for null, and
         // the output pointer and the length come from `bytes`.
         let len = unsafe {
@@ -169,7 +170,7 @@ impl EcKey {
         // SAFETY: `self` owns the key, which keeps its private value alive. For a public key the pointer is
         // null, which `copy_from_raw` allows.
         let value = unsafe { Number::copy_from_raw(EC_KEY_get0_private_key(self.key.as_ptr())) }?;
-        value.to_padded(self.group.len())
+        value.to_padded(self.group.field_len())
     }
 
     /// Signs a digest with ECDSA, truncating a digest that is longer than the order. Returns r followed by s,
@@ -180,7 +181,7 @@ impl EcKey {
         let signature = unsafe { ECDSA_do_sign(digest.as_ptr(), digest.len(), self.key.as_ptr()) };
         let signature = Signature(non_null(signature)?);
 
-        let len = self.group.len();
+        let len = self.group.field_len();
         let mut output = Blob::zeroed(2 * len);
         // SAFETY: `signature` keeps r and s alive, and each half of `output` has `len` bytes.
         unsafe {
@@ -213,7 +214,7 @@ impl EcKey {
     /// Computes the ECDH secret: the x coordinate of the shared point, padded to the length of a field
     /// element.
     pub(crate) fn agree(&self, peer: &Point) -> Result<Blob, AwsLcError> {
-        let mut secret = Blob::zeroed(self.group.len());
+        let mut secret = Blob::zeroed(self.group.field_len());
         // SAFETY: `self` and `peer` own valid objects, and AWS-LC rejects a point of another curve. The
         // output pointer and the length come from `secret`.
         let len = unsafe {
@@ -252,8 +253,8 @@ impl Drop for Point {
 }
 
 impl Point {
-    /// Parses a point in an encoding of SEC 1, and fails if the point isn't on the curve. The caller must
-    /// check the form of the encoding, because AWS-LC also accepts hybrid points and the point at infinity.
+    /// Parses a point in one of the encodings of SEC 1, and fails if the point isn't on the curve. AWS-LC
+    /// also accepts the hybrid encoding and the point at infinity, so the caller must reject those first.
     pub(crate) fn from_bytes(group: Group, bytes: &[u8]) -> Result<Self, AwsLcError> {
         let point = Self::new(group)?;
         // SAFETY: `point` owns a valid, unshared `EC_POINT` of this group. The pointer and the length come

@@ -13,6 +13,7 @@ use strongroom_model::algorithm_sizes::ML_KEM_CIPHERTEXTS;
 
 use super::pkey::{Context, Pkey};
 use super::{AwsLcError, check, take_error};
+use crate::Encapsulated;
 
 /// An ML-KEM parameter set (FIPS 203 section 8).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +23,7 @@ pub(crate) enum MlKemSet {
     MlKem1024,
 }
 
-/// The length of the key generation seed in bytes. The seed is d followed by z.
+/// The length of the key generation seed in bytes. The seed is FIPS 203's d followed by its z.
 pub(crate) const SEED_LEN: usize = 64;
 /// The length of the shared secret in bytes.
 const SECRET_LEN: usize = 32;
@@ -30,6 +31,10 @@ const SECRET_LEN: usize = 32;
 const POLYNOMIAL_LEN: usize = 384;
 /// The length of the matrix seed in bytes. In an encapsulation key, this seed follows the vector.
 const MATRIX_SEED_LEN: usize = 32;
+/// The length of the hash of an encapsulation key in bytes.
+const KEY_HASH_LEN: usize = 32;
+/// The length of z, the secret for implicit rejection, in bytes.
+const Z_LEN: usize = 32;
 
 impl MlKemSet {
     /// Returns the number of polynomials in a vector, which FIPS 203 calls k.
@@ -47,9 +52,9 @@ impl MlKemSet {
     }
 
     /// Returns the length of the decapsulation key in bytes. The key consists of the secret vector, the
-    /// encapsulation key, the hash of the encapsulation key (32 bytes), and z (32 bytes).
+    /// encapsulation key, the hash of the encapsulation key, and z.
     pub(crate) const fn private_len(self) -> usize {
-        POLYNOMIAL_LEN * self.rank() + self.public_len() + 64
+        POLYNOMIAL_LEN * self.rank() + self.public_len() + KEY_HASH_LEN + Z_LEN
     }
 
     /// Returns the length of a ciphertext in bytes.
@@ -105,6 +110,7 @@ impl MlKemKey {
             return Err(take_error());
         }
 
+        // AWS-LC takes the encapsulation key as a separate argument. That key follows the secret vector.
         let public = &private[POLYNOMIAL_LEN * set.rank()..][..set.public_len()];
         // SAFETY: Each pointer is passed with the length of its slice. AWS-LC copies both slices, and returns
         // null or a new key, whose only reference passes to the `Pkey`.
@@ -150,8 +156,8 @@ impl MlKemKey {
         self.key.raw_private(self.set.private_len())
     }
 
-    /// Generates a shared secret. Returns the ciphertext and the secret, in that order.
-    pub(crate) fn encapsulate(&self) -> Result<(Blob, Blob), AwsLcError> {
+    /// Generates a shared secret, and encapsulates it in a ciphertext.
+    pub(crate) fn encapsulate(&self) -> Result<Encapsulated, AwsLcError> {
         let mut ciphertext = Blob::zeroed(self.set.ciphertext_len());
         let mut ciphertext_len = ciphertext.len();
         let mut secret = Blob::zeroed(SECRET_LEN);
@@ -171,7 +177,7 @@ impl MlKemKey {
         })?;
 
         if ciphertext_len == ciphertext.len() && secret_len == secret.len() {
-            Ok((ciphertext, secret))
+            Ok(Encapsulated { ciphertext, secret })
         } else {
             Err(take_error())
         }

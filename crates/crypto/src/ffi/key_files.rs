@@ -45,8 +45,8 @@ pub fn decrypt_pkcs8(der: &[u8], password: &CStr) -> Result<Blob, DecryptError> 
     Ok(to_pkcs8(&key)?)
 }
 
-/// Decrypts a PKCS#12 file. Returns the file's private key in PKCS#8, if there is one, followed by the file's
-/// certificates in DER.
+/// Decrypts a PKCS#12 file, and returns its contents: first the private key in PKCS#8, if the file has one,
+/// and then the certificates in DER.
 ///
 /// # Errors
 ///
@@ -68,7 +68,7 @@ pub fn decrypt_pkcs12(file: &[u8], password: &CStr) -> Result<Vec<Blob>, Decrypt
         )
     };
     if code != 1 {
-        return Err(take_reason());
+        return Err(take_pkcs12_error());
     }
 
     let mut objects = Vec::new();
@@ -126,7 +126,7 @@ impl Drop for Certificates {
 }
 
 /// Returns the reason why `PKCS12_get_key_and_certs` failed, and clears the error queue.
-fn take_reason() -> DecryptError {
+fn take_pkcs12_error() -> DecryptError {
     // SAFETY: `ERR_peek_error` has no preconditions, and only reads the calling thread's error queue.
     let reason = ERR_GET_REASON(unsafe { ERR_peek_error() });
     take_error();
@@ -140,13 +140,15 @@ fn take_reason() -> DecryptError {
 
 /// Encodes a private key as an unencrypted PKCS#8 PrivateKeyInfo.
 fn to_pkcs8(key: &Pkey) -> Result<Blob, AwsLcError> {
+    // The builder is a `CBB`, AWS-LC's growable buffer, so any initial capacity works.
+    let initial_capacity = 1;
     let mut output = MaybeUninit::<CBB>::uninit();
     let output = output.as_mut_ptr();
 
     // SAFETY: `CBB_init` initializes the builder, which isn't moved until `CBB_cleanup` wipes and frees its
     // buffer. After a successful encoding, `CBB_data` points to `CBB_len` initialized bytes.
     unsafe {
-        check(CBB_init(output, 1))?;
+        check(CBB_init(output, initial_capacity))?;
         let encoded = check(EVP_marshal_private_key(output, key.as_ptr()))
             .map(|()| Blob::from(slice::from_raw_parts(CBB_data(output), CBB_len(output))));
         CBB_cleanup(output);

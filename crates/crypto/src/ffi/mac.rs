@@ -7,7 +7,7 @@ use aws_lc_sys as c;
 use strongroom_model::Hash;
 
 use super::cipher::{evp_cbc, to_des3_key};
-use super::{AwsLcError, check, md, non_null, take_error};
+use super::{AwsLcError, check, evp_md, non_null, take_error};
 
 /// Hashes `data` into `out`, which must have the hash's length.
 pub(crate) fn digest(hash: Hash, data: &[u8], out: &mut [u8]) -> Result<(), AwsLcError> {
@@ -22,7 +22,7 @@ pub(crate) fn digest(hash: Hash, data: &[u8], out: &mut [u8]) -> Result<(), AwsL
             data.len(),
             out.as_mut_ptr(),
             &raw mut written,
-            md(hash),
+            evp_md(hash),
             ptr::null_mut(),
         )
     })
@@ -37,7 +37,7 @@ pub(crate) fn hmac(hash: Hash, key: &[u8], data: &[u8], out: &mut [u8]) -> Resul
     // slice. The assertion above ensures that `out` holds the MAC.
     let result = unsafe {
         c::HMAC(
-            md(hash),
+            evp_md(hash),
             key.as_ptr().cast::<c_void>(),
             key.len(),
             data.as_ptr(),
@@ -46,6 +46,7 @@ pub(crate) fn hmac(hash: Hash, key: &[u8], data: &[u8], out: &mut [u8]) -> Resul
             &raw mut written,
         )
     };
+    // `HMAC` returns its output pointer on success, and null on failure.
     non_null(result).map(|_| ())
 }
 
@@ -65,8 +66,8 @@ impl Digest {
         let context = non_null(unsafe { c::EVP_MD_CTX_new() })?;
         let digest = Self { context, hash };
 
-        // SAFETY: `digest` owns the context, and `md` returns a static descriptor.
-        check(unsafe { c::EVP_DigestInit_ex(context.as_ptr(), md(hash), ptr::null_mut()) })?;
+        // SAFETY: `digest` owns the context, and `evp_md` returns a static descriptor.
+        check(unsafe { c::EVP_DigestInit_ex(context.as_ptr(), evp_md(hash), ptr::null_mut()) })?;
         Ok(digest)
     }
 
@@ -111,14 +112,14 @@ impl Hmac {
         let context = non_null(unsafe { c::HMAC_CTX_new() })?;
         let hmac = Self { context, hash };
 
-        // SAFETY: `hmac` owns the context, and the pointer and the length come from `key`. A slice's pointer
-        // is never null, which AWS-LC would treat as "reuse the previous key".
+        // SAFETY: `hmac` owns the context, and the pointer and the length come from `key`. AWS-LC would treat
+        // a null key as "reuse the previous key", but even an empty slice has a non-null pointer.
         check(unsafe {
             c::HMAC_Init_ex(
                 context.as_ptr(),
                 key.as_ptr().cast::<c_void>(),
                 key.len(),
-                md(hash),
+                evp_md(hash),
                 ptr::null_mut(),
             )
         })?;
@@ -157,7 +158,7 @@ unsafe impl Send for Cmac {}
 
 impl Cmac {
     /// Starts an AES-CMAC. Fails unless the key has 16, 24 or 32 bytes.
-    pub(crate) fn new(key: &[u8]) -> Result<Self, AwsLcError> {
+    pub(crate) fn with_aes(key: &[u8]) -> Result<Self, AwsLcError> {
         let cipher = evp_cbc(key.len()).ok_or(AwsLcError)?;
         // SAFETY: `evp_cbc` returns the static descriptor of AES-CBC for this key length.
         unsafe { Self::with_cipher(cipher, key) }

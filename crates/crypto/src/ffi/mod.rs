@@ -30,13 +30,14 @@ use strongroom_model::{Error, Hash, ReturnCode};
 
 /// The error of a failed AWS-LC call.
 ///
-/// The error deliberately omits AWS-LC's reason, because some reasons would help an attacker. The caller
-/// knows what a failure of its call means, and chooses the message.
+/// The error deliberately omits AWS-LC's reason code, because some reasons would help an attacker. Instead,
+/// each caller chooses a message that fits its own call.
 #[derive(Debug)]
 pub(crate) struct AwsLcError;
 
 impl From<AwsLcError> for Error {
-    /// Converts the error of a call that can fail only when the system is out of memory.
+    /// Converts the error of a call whose inputs are known to be valid. The message therefore suggests the
+    /// likely remaining cause, which is a lack of memory.
     fn from(_: AwsLcError) -> Self {
         Self::new(
             ReturnCode::FUNCTION_FAILED,
@@ -63,7 +64,7 @@ pub(crate) fn take_error() -> AwsLcError {
 }
 
 /// Returns AWS-LC's static descriptor of a hash function.
-pub(crate) fn md(hash: Hash) -> *const EVP_MD {
+pub(crate) fn evp_md(hash: Hash) -> *const EVP_MD {
     // SAFETY: The `EVP_*` hash getters have no preconditions, and return pointers to static data.
     unsafe {
         match hash {

@@ -57,7 +57,7 @@ impl Pkey {
         if written == len { Ok(bytes) } else { Err(take_error()) }
     }
 
-    /// Returns the raw private key. Fails unless there is a private key of exactly `len` bytes.
+    /// Returns the raw private key. Fails for a public key, or unless the result has exactly `len` bytes.
     pub(super) fn raw_private(&self, len: usize) -> Result<Blob, AwsLcError> {
         let mut bytes = Blob::zeroed(len);
         let mut written = len;

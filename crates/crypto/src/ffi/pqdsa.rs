@@ -1,5 +1,7 @@
-//! ML-DSA keys and signatures (FIPS 204). The functions take mu, the standard's message representative,
-//! instead of the message itself.
+//! ML-DSA keys and signatures (FIPS 204), which AWS-LC files under the name PQDSA.
+//!
+//! Signing and verification take mu instead of the message. Mu is the standard's message representative: a
+//! hash of `MU` bytes over the public key, the context and the message.
 
 use aws_lc_sys::{
     EVP_PKEY_pqdsa_new_raw_private_key, EVP_PKEY_pqdsa_new_raw_public_key, EVP_PKEY_sign, EVP_PKEY_sign_init,
@@ -71,7 +73,8 @@ impl MlDsaKey {
         Self::from_seed_or_expanded(set, seed)
     }
 
-    /// Parses an expanded private key. Fails unless its components are valid and consistent.
+    /// Parses an expanded private key, the full form that a seed expands to. Fails unless its components are
+    /// valid and consistent.
     pub(crate) fn from_private(set: MlDsaSet, private: &[u8]) -> Result<Self, AwsLcError> {
         // Without this check, AWS-LC would treat a value of 32 bytes as a seed.
         if private.len() != set.private_len() {

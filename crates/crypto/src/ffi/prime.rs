@@ -13,6 +13,7 @@ use super::{AwsLcError, check, non_null};
 /// A callback that returns whether a search should continue. It's called from C, so it must not panic.
 type Proceed<'a> = &'a mut dyn FnMut() -> bool;
 
+/// Set when the process shuts down, and never cleared.
 static SEARCHES_STOPPED: AtomicBool = AtomicBool::new(false);
 
 /// The requirements for a new prime.
@@ -53,7 +54,13 @@ pub fn prime_search_cancellation() -> Option<Error> {
     Some(Error::new(ReturnCode::DEVICE_ERROR, message))
 }
 
-/// Generates a prime. Calls `proceed` for each Miller-Rabin round, and fails as soon as it returns false.
+/// The [`Proceed`] callback for a search that only [`stop_searches`] can cancel.
+pub(crate) const fn always_proceed() -> bool {
+    true
+}
+
+/// Generates a prime. Calls `proceed` for each Miller-Rabin round, and fails as soon as `proceed` returns
+/// false or [`stop_searches`] is called.
 pub(crate) fn search(spec: PrimeSpec<'_>, proceed: Proceed<'_>) -> Result<Number, AwsLcError> {
     let prime = Number::zero()?;
     let bits = i32::try_from(spec.bits).map_err(|_| AwsLcError)?;
@@ -63,16 +70,16 @@ pub(crate) fn search(spec: PrimeSpec<'_>, proceed: Proceed<'_>) -> Result<Number
     };
 
     // SAFETY: `prime` owns a valid, unshared `BIGNUM`. `modulus` and `remainder` are both null, which AWS-LC
-    // allows, or both borrowed from `spec`. `cancelable` keeps the callback alive during the call.
-    cancelable(proceed, |callback| unsafe {
+    // allows, or both borrowed from `spec`. `run_cancelable` keeps the callback alive during the call.
+    run_cancelable(proceed, |callback| unsafe {
         c::BN_generate_prime_ex(prime.as_ptr(), bits, spec.is_safe.into(), modulus, remainder, callback)
     })?;
     Ok(prime)
 }
 
-/// Runs `generate` with an AWS-LC progress callback, and checks its return code. The callback cancels the
-/// generation once `proceed` returns false or all searches are stopped.
-pub(super) fn cancelable(
+/// Calls `generate` with an AWS-LC progress callback, and checks the code that `generate` returns. The
+/// callback cancels the generation once `proceed` returns false or [`stop_searches`] is called.
+pub(super) fn run_cancelable(
     mut proceed: Proceed<'_>,
     generate: impl FnOnce(*mut c::BN_GENCB) -> c_int,
 ) -> Result<(), AwsLcError> {
@@ -94,8 +101,8 @@ pub(super) fn cancelable(
 /// `callback` must be valid, and its argument must point to a `Proceed` that no other code uses during the
 /// call.
 unsafe extern "C" fn on_progress(_event: c_int, _count: c_int, callback: *mut c::BN_GENCB) -> c_int {
-    // SAFETY: AWS-LC passes the callback that `cancelable` has set up, on the same thread. Its argument
-    // points to the `Proceed` in the frame of `cancelable`, which is blocked until the search returns.
+    // SAFETY: AWS-LC passes the callback that `run_cancelable` has set up, on the same thread. Its argument
+    // points to the `Proceed` in the frame of `run_cancelable`, which is blocked until the search returns.
     let proceed = unsafe { &mut *c::BN_GENCB_get_arg(callback).cast::<Proceed<'_>>() };
     c_int::from(!are_prime_searches_stopped() && proceed())
 }

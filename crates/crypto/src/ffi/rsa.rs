@@ -16,11 +16,18 @@ use strongroom_model::{Blob, Hash};
 
 use super::bignum::Number;
 use super::pkey::{Context, Pkey};
-use super::{AwsLcError, check, md, non_null, prime};
+use super::{AwsLcError, check, evp_md, non_null, prime};
 
-/// The signature that `RSA_sign_raw`, `RSA_verify_raw` and `RSA_encrypt` share. The parameters are the key,
-/// the output length, the output buffer and its capacity, the input and its length, and the padding mode.
-type Transform = unsafe extern "C" fn(*mut RSA, *mut usize, *mut u8, usize, *const u8, usize, c_int) -> c_int;
+/// The function type that `RSA_sign_raw`, `RSA_verify_raw` and `RSA_encrypt` share.
+type Transform = unsafe extern "C" fn(
+    rsa: *mut RSA,
+    out_len: *mut usize,
+    out: *mut u8,
+    max_out: usize,
+    input: *const u8,
+    input_len: usize,
+    padding: c_int,
+) -> c_int;
 
 /// The components of a private key, named as in PKCS #1.
 pub(crate) struct PrivateNumbers {
@@ -38,17 +45,19 @@ pub(crate) struct PrivateNumbers {
 #[derive(Clone, Copy)]
 pub(crate) struct Oaep<'a> {
     pub(crate) hash: Hash,
+    /// The hash of the mask generation function MGF1.
     pub(crate) mgf: Hash,
     pub(crate) label: &'a [u8],
 }
 
 /// A public or private RSA key. AWS-LC caches Montgomery forms and blinding factors in the key.
 pub(crate) struct RsaKey {
-    /// A second reference to `rsa`, for OAEP, which AWS-LC configures through an `EVP_PKEY_CTX`.
+    /// The same key as `rsa`, wrapped in an `EVP_PKEY`. OAEP needs this form, because its parameters are set
+    /// through an `EVP_PKEY_CTX`.
     pkey: Pkey,
     rsa: OwnedRsa,
     /// The length of the modulus in bytes.
-    size: usize,
+    modulus_len: usize,
 }
 
 impl RsaKey {
@@ -58,9 +67,9 @@ impl RsaKey {
         // SAFETY: `RSA_new` has no preconditions.
         let rsa = OwnedRsa(non_null(unsafe { RSA_new() })?);
 
-        // SAFETY: `rsa` owns a valid key that isn't shared yet, `e` owns a valid `BIGNUM`, and `cancelable`
-        // keeps the callback alive during the call.
-        prime::cancelable(&mut || true, |callback| unsafe {
+        // SAFETY: `rsa` owns a valid key that isn't shared yet, `e` owns a valid `BIGNUM`, and
+        // `run_cancelable` keeps the callback alive during the call.
+        prime::run_cancelable(&mut prime::always_proceed, |callback| unsafe {
             RSA_generate_key_ex(rsa.as_ptr(), bits, e.as_ptr(), callback)
         })?;
         Self::new(rsa)
@@ -98,17 +107,17 @@ impl RsaKey {
         // SAFETY: `EVP_PKEY_new` returns null or a new key, whose only reference passes to the `Pkey`.
         let pkey = unsafe { Pkey::from_raw(EVP_PKEY_new()) }?;
         // SAFETY: `rsa` owns a valid key, and each constructor has given that key a modulus.
-        let size = unsafe { RSA_size(rsa.as_ptr()) } as usize;
+        let modulus_len = unsafe { RSA_size(rsa.as_ptr()) } as usize;
 
         // SAFETY: `pkey` and `rsa` own valid objects that aren't shared yet. The `EVP_PKEY` takes its own
         // reference to the `RSA`.
         check(unsafe { EVP_PKEY_set1_RSA(pkey.as_ptr(), rsa.as_ptr()) })?;
-        Ok(Self { pkey, rsa, size })
+        Ok(Self { pkey, rsa, modulus_len })
     }
 
     /// Returns the length of the modulus in bytes.
-    pub(crate) fn size(&self) -> usize {
-        self.size
+    pub(crate) fn modulus_len(&self) -> usize {
+        self.modulus_len
     }
 
     /// Returns copies of the components of a private key. Fails for a public key.
@@ -134,7 +143,7 @@ impl RsaKey {
     /// detect hardware faults.
     ///
     /// `input` must be as long as the modulus, and numerically smaller. AWS-LC rejects 0, 1 and n - 1.
-    pub(crate) fn private(&self, input: &[u8]) -> Result<Blob, AwsLcError> {
+    pub(crate) fn private_operation(&self, input: &[u8]) -> Result<Blob, AwsLcError> {
         self.transform(RSA_sign_raw, input, RSA_NO_PADDING)
     }
 
@@ -145,7 +154,7 @@ impl RsaKey {
 
     /// Applies the public-key operation without padding. `input` must be as long as the modulus, and
     /// numerically smaller.
-    pub(crate) fn public(&self, input: &[u8]) -> Result<Blob, AwsLcError> {
+    pub(crate) fn public_operation(&self, input: &[u8]) -> Result<Blob, AwsLcError> {
         self.transform(RSA_verify_raw, input, RSA_NO_PADDING)
     }
 
@@ -162,12 +171,13 @@ impl RsaKey {
         mgf: Hash,
         salt_len: u32,
     ) -> Result<Blob, AwsLcError> {
-        // A cast could turn a large length negative, and negative lengths have special meanings in AWS-LC.
+        // The conversion is checked, because a cast could turn a large length negative. AWS-LC would treat a
+        // negative length as a request to choose the salt length itself.
         let salt_len = i32::try_from(salt_len).map_err(|_| AwsLcError)?;
 
-        let mut output = Blob::zeroed(self.size);
+        let mut output = Blob::zeroed(self.modulus_len);
         let mut len = 0;
-        // SAFETY: `self` owns a valid key, each pointer is passed with the length of its buffer, and `md`
+        // SAFETY: `self` owns a valid key, each pointer is passed with the length of its buffer, and `evp_md`
         // returns static descriptors.
         check(unsafe {
             RSA_sign_pss_mgf1(
@@ -177,12 +187,12 @@ impl RsaKey {
                 output.len(),
                 digest.as_ptr(),
                 digest.len(),
-                md(hash),
-                md(mgf),
+                evp_md(hash),
+                evp_md(mgf),
                 salt_len,
             )
         })?;
-        self.check_output_len(output, len)
+        self.require_full_output(output, len)
     }
 
     /// Returns whether `signature` is a valid RSASSA-PSS signature with a salt of exactly `salt_len` bytes.
@@ -196,15 +206,15 @@ impl RsaKey {
     ) -> bool {
         let Ok(salt_len) = i32::try_from(salt_len) else { return false };
 
-        // SAFETY: `self` owns a valid key, each pointer is passed with the length of its slice, and `md`
+        // SAFETY: `self` owns a valid key, each pointer is passed with the length of its slice, and `evp_md`
         // returns static descriptors.
         let code = unsafe {
             RSA_verify_pss_mgf1(
                 self.rsa.as_ptr(),
                 digest.as_ptr(),
                 digest.len(),
-                md(hash),
-                md(mgf),
+                evp_md(hash),
+                evp_md(mgf),
                 salt_len,
                 signature.as_ptr(),
                 signature.len(),
@@ -219,25 +229,25 @@ impl RsaKey {
         check(unsafe { EVP_PKEY_encrypt_init(context.as_ptr()) })?;
         oaep.configure(&context)?;
 
-        let mut output = Blob::zeroed(self.size);
+        let mut output = Blob::zeroed(self.modulus_len);
         let mut len = output.len();
         // SAFETY: `context` is initialized for encryption. AWS-LC writes at most `len` bytes, the length of
         // `output`, and the input pointer and its length come from `input`.
         check(unsafe {
             EVP_PKEY_encrypt(context.as_ptr(), output.as_mut_ptr(), &mut len, input.as_ptr(), input.len())
         })?;
-        self.check_output_len(output, len)
+        self.require_full_output(output, len)
     }
 
-    /// Decrypts with OAEP. All failures return the same error, and take the same time as far as AWS-LC
-    /// ensures that.
+    /// Decrypts with OAEP. All failures return the same error. This function adds no timing differences
+    /// between the kinds of failure, and relies on AWS-LC to have none either.
     pub(crate) fn decrypt_oaep(&self, input: &[u8], oaep: Oaep<'_>) -> Result<Blob, AwsLcError> {
         let context = self.pkey.context()?;
         // SAFETY: `context` owns a valid context for this key.
         check(unsafe { EVP_PKEY_decrypt_init(context.as_ptr()) })?;
         oaep.configure(&context)?;
 
-        let mut output = Blob::zeroed(self.size);
+        let mut output = Blob::zeroed(self.modulus_len);
         let mut len = output.len();
         // SAFETY: `context` is initialized for decryption. AWS-LC writes at most `len` bytes, the length of
         // `output`, and the input pointer and its length come from `input`.
@@ -250,7 +260,7 @@ impl RsaKey {
 
     /// Calls an AWS-LC function whose output is as long as the modulus.
     fn transform(&self, operation: Transform, input: &[u8], padding: c_int) -> Result<Blob, AwsLcError> {
-        let mut output = Blob::zeroed(self.size);
+        let mut output = Blob::zeroed(self.modulus_len);
         let mut len = 0;
 
         // SAFETY: `self` owns a valid key, and each pointer is passed with the length of its buffer. The
@@ -266,12 +276,12 @@ impl RsaKey {
                 padding,
             )
         })?;
-        self.check_output_len(output, len)
+        self.require_full_output(output, len)
     }
 
-    /// Returns `output` if AWS-LC has written as many bytes to it as the modulus has.
-    fn check_output_len(&self, output: Blob, written: usize) -> Result<Blob, AwsLcError> {
-        if written == self.size { Ok(output) } else { Err(AwsLcError) }
+    /// Returns `output` if `written` equals the length of the modulus, and fails otherwise.
+    fn require_full_output(&self, output: Blob, written: usize) -> Result<Blob, AwsLcError> {
+        if written == self.modulus_len { Ok(output) } else { Err(AwsLcError) }
     }
 }
 
@@ -279,11 +289,11 @@ impl Oaep<'_> {
     /// Sets OAEP padding with these parameters on a context that is initialized for encryption or decryption.
     fn configure(self, context: &Context) -> Result<(), AwsLcError> {
         let context = context.as_ptr();
-        // SAFETY: The borrowed `Context` owns a valid context, and `md` returns static descriptors.
+        // SAFETY: The borrowed `Context` owns a valid context, and `evp_md` returns static descriptors.
         unsafe {
             check(EVP_PKEY_CTX_set_rsa_padding(context, RSA_PKCS1_OAEP_PADDING))?;
-            check(EVP_PKEY_CTX_set_rsa_oaep_md(context, md(self.hash)))?;
-            check(EVP_PKEY_CTX_set_rsa_mgf1_md(context, md(self.mgf)))?;
+            check(EVP_PKEY_CTX_set_rsa_oaep_md(context, evp_md(self.hash)))?;
+            check(EVP_PKEY_CTX_set_rsa_mgf1_md(context, evp_md(self.mgf)))?;
         }
         if self.label.is_empty() {
             return Ok(());

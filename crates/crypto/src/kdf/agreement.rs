@@ -8,7 +8,8 @@ use super::counter_blocks;
 use crate::digest::digest_into;
 use crate::operations::family::bad_params;
 
-/// The length of the counter in an X9.42 `OtherInfo`, in bytes.
+/// The length of the counter in an `OtherInfo`, in bytes. `OtherInfo` is the DER structure that the X9.42 KDF
+/// takes as its shared info.
 const COUNTER_LEN: usize = 4;
 
 // The DER tags that occur in an `OtherInfo`.
@@ -108,10 +109,13 @@ fn counter_offset(der: &[u8]) -> Option<usize> {
     Some(counter.start)
 }
 
-/// Parses the header of the element at `offset`, and returns where its content is in `der`. Returns `None` if
-/// the element has another tag, is truncated, or has 64 KiB or more, which no `OtherInfo` does.
+/// Parses the header of the DER element at `offset`, and returns the range of the element's content in `der`.
+///
+/// Returns `None` if the element doesn't have the given `tag` or is truncated. Lengths of 64 KiB or more
+/// aren't supported either, because no `OtherInfo` is that long.
 fn content_range(der: &[u8], offset: usize, tag: u8) -> Option<Range<usize>> {
     let (actual_tag, rest) = der.get(offset..)?.split_first()?;
+    // A length below 128 is a single byte. Otherwise, 0x81 or 0x82 precedes a length of one or two bytes.
     let (header_len, content_len) = match rest {
         [short @ 0..=0x7f, ..] => (2, usize::from(*short)),
         [0x81, len, ..] => (3, usize::from(*len)),

@@ -1,9 +1,17 @@
 //! The key-based KDF of NIST SP 800-108r1 in counter, feedback and double-pipeline mode (PKCS#11 3.2 section
 //! 6.42).
+//!
+//! The KDF computes its output block by block, by applying a PRF that is keyed with the base key. The caller
+//! defines the PRF's input as a list of fields. One field is the iteration variable, which makes the input
+//! differ for each block:
+//!
+//! - In counter mode, it's the number of the block.
+//! - In feedback mode, it's the previous block of output, or the IV for the first block.
+//! - In double-pipeline mode, it's the next value of a second chain of PRF calls.
 
 use strongroom_model::{Algorithm, Blob, Error, Kbkdf, KbkdfField, NumberFormat, Result, ReturnCode, limits};
 
-use super::{check_len, missing_len, other_key, prf};
+use super::{missing_len, other_key, prf, validated_len};
 use crate::operations::family::{DerivationRequest, Derived};
 use crate::symmetric::secret::SecretKey;
 
@@ -21,13 +29,13 @@ pub(super) fn derive(
     let first_len = request.len.ok_or_else(missing_len)?;
     let key_lens = std::iter::once(first_len)
         .chain(request.additional_key_lens.iter().copied())
-        .map(|len| check_len(len, limits::MAX_SECRET))
+        .map(|len| validated_len(len, limits::MAX_SECRET))
         .collect::<Result<Vec<_>>>()?;
     let block_len = params.prf.len();
-    let blocks: usize = key_lens.iter().map(|len| len.div_ceil(block_len)).sum();
+    let block_count: usize = key_lens.iter().map(|len| len.div_ceil(block_len)).sum();
 
-    let input = PrfInput::new(params, request, &key_lens, blocks)?;
-    let output = input.generate(mode, &base.value, blocks)?;
+    let input = PrfInput::new(params, request, &key_lens, block_count)?;
+    let output = input.generate(mode, &base.value, block_count)?;
 
     let mut remaining = &output[..];
     let mut keys = Vec::with_capacity(key_lens.len());
@@ -46,7 +54,8 @@ fn check_fields(mode: Algorithm, params: &Kbkdf) -> Result<()> {
     let counters = fields.iter().filter(|field| matches!(field, KbkdfField::Counter(_))).count();
     let lengths = fields.iter().filter(|field| matches!(field, KbkdfField::Length { .. })).count();
 
-    // In counter mode, the counter is the iteration variable.
+    // In counter mode, the iteration variable is a `Counter` field. The other modes need an `Iteration`
+    // field, and may have a counter in addition.
     let has_one_iteration_variable = match mode {
         Algorithm::KbkdfCounter => iterations == 0 && counters == 1,
         _ => iterations == 1 && counters <= 1,
@@ -74,16 +83,17 @@ fn has_valid_width(field: &KbkdfField) -> bool {
     }
 }
 
-/// The layout of the PRF's input, with everything resolved that is the same for each block.
+/// The layout of the PRF's input. The fields that are the same for each block are already resolved to bytes.
 struct PrfInput<'a> {
     params: &'a Kbkdf,
     parts: Vec<Part<'a>>,
 }
 
+/// One resolved field of the PRF's input.
 enum Part<'a> {
     /// The caller's bytes, or the encoded length of the output.
     Fixed(Blob),
-    /// The value of another key.
+    /// The value of a key that the parameters refer to.
     Key(&'a [u8]),
     /// The number of the block, starting at 1.
     Counter(NumberFormat),
@@ -92,12 +102,12 @@ enum Part<'a> {
 }
 
 impl<'a> PrfInput<'a> {
-    /// Resolves the fields for an output of `blocks` blocks, which holds keys of `key_lens` bytes.
+    /// Resolves the fields for an output of `block_count` blocks, which holds keys of `key_lens` bytes.
     fn new(
         params: &'a Kbkdf,
         request: &DerivationRequest<'a>,
         key_lens: &[usize],
-        blocks: usize,
+        block_count: usize,
     ) -> Result<Self> {
         let mut parts = Vec::with_capacity(params.fields.len());
         let mut key_index = 0;
@@ -106,14 +116,19 @@ impl<'a> PrfInput<'a> {
             parts.push(match field {
                 KbkdfField::Iteration => Part::Iteration,
                 KbkdfField::Counter(format) => {
-                    if encode_number(*format, blocks as u64).is_none() {
+                    if encode_number(*format, block_count as u64).is_none() {
                         return Err(output_too_long("the counter is too narrow for that much key"));
                     }
                     Part::Counter(*format)
                 }
-                KbkdfField::Length { of_segments, format } => {
-                    let len = if *of_segments { blocks * params.prf.len() } else { key_lens.iter().sum() };
-                    let encoded = encode_number(*format, 8 * len as u64);
+                KbkdfField::Length { of_segments: counts_whole_blocks, format } => {
+                    let len = if *counts_whole_blocks {
+                        block_count * params.prf.len()
+                    } else {
+                        key_lens.iter().sum()
+                    };
+                    let len_bits = 8 * len as u64;
+                    let encoded = encode_number(*format, len_bits);
                     Part::Fixed(
                         encoded.ok_or_else(|| output_too_long("the field for the length is too narrow"))?,
                     )
@@ -129,10 +144,11 @@ impl<'a> PrfInput<'a> {
         Ok(Self { params, parts })
     }
 
-    /// Runs the KDF with the base key `key`, and returns `blocks` blocks of output.
-    fn generate(&self, mode: Algorithm, key: &[u8], blocks: usize) -> Result<Blob> {
+    /// Runs the KDF with the base key `key`, and returns `block_count` blocks of output.
+    fn generate(&self, mode: Algorithm, key: &[u8], block_count: usize) -> Result<Blob> {
         let prf = self.params.prf;
-        let mut output = Blob::zeroed(blocks * prf.len());
+        let mut output = Blob::zeroed(block_count * prf.len());
+        // Counter mode has no `Part::Iteration`, so it never reads this variable.
         let mut iteration_variable = match mode {
             Algorithm::KbkdfFeedback => self.params.iv.clone(),
             _ => self.fixed_input(),
@@ -154,7 +170,8 @@ impl<'a> PrfInput<'a> {
         Ok(output)
     }
 
-    /// Concatenates the parts that are the same for each block. The result is A(0) of double-pipeline mode.
+    /// Concatenates the parts that are the same for each block. In double-pipeline mode, the result starts
+    /// the second chain, and the standard calls it A(0).
     fn fixed_input(&self) -> Blob {
         let mut input = Blob::new();
         for part in &self.parts {

@@ -1,5 +1,5 @@
 //! Key derivation from secret keys, passwords and the shared secrets of key agreements. This file dispatches
-//! to a submodule for each kind of KDF, and has the helpers that the submodules share.
+//! to a submodule for each kind of KDF, and contains the helpers that the submodules share.
 
 mod agreement;
 mod hkdf;
@@ -23,8 +23,8 @@ use crate::operations::stream::{self, Multipart, StreamKind};
 use crate::symmetric::secret::SecretKey;
 use crate::{Key, mac, random};
 
-/// The family of mechanisms that derive secret keys from secret keys or passwords. It also has the MACs of
-/// SSL and TLS, which are built on the same PRFs.
+/// The algorithm family that derives secret keys from secret keys or passwords. It also implements the MACs
+/// of SSL and TLS, because they're built on the same primitives as those protocols' derivations.
 pub(crate) struct Kdf;
 
 impl AlgorithmFamily for Kdf {
@@ -43,6 +43,7 @@ impl AlgorithmFamily for Kdf {
                 hkdf::derive(value, params, request, limits::MAX_SECRET)?
             }
             (Algorithm::HkdfData, Params::Hkdf(params)) => {
+                // This mechanism creates a data object, whose value may be longer than a secret key.
                 hkdf::derive(value, params, request, limits::MAX_ATTRIBUTE)?
             }
             (Algorithm::ConcatenateKey, Params::Key(_)) => simple::base_and_key(value, request)?,
@@ -90,14 +91,16 @@ impl AlgorithmFamily for Kdf {
         mac::compare(&self.sign(op, input)?, signature)
     }
 
-    fn check(&self, _kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+    fn check_stream(&self, _kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+        // Both results are discarded, because the calls serve only to validate the key and the parameters.
         op.secret()?;
         tls::mac_params(op.spec, op.params).map(|_| ())
     }
 
-    /// Buffers all data. The default would pass on a plain digest, from which these MACs can't be computed.
-    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
-        self.check(kind, op)?;
+    /// Starts a MAC that buffers all data. The default implementation would hash the parts and keep only the
+    /// digest, from which the MACs of SSL and TLS can't be computed.
+    fn open_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+        self.check_stream(kind, op)?;
         Ok(stream::buffered(kind, op, self.max_buffered_len(op.spec)))
     }
 }
@@ -110,8 +113,8 @@ fn base_key<'a>(op: &Operation<'a>) -> Result<&'a SecretKey> {
     }
 }
 
-/// Returns the value of a key that the mechanism's parameters refer to. `index` counts only those keys, not
-/// the base key.
+/// Returns the value of a key that the mechanism's parameters refer to by handle. `index` is the key's
+/// position in `request.other_keys`, which doesn't include the base key.
 fn other_key<'a>(request: &DerivationRequest<'a>, index: usize) -> Result<&'a [u8]> {
     match request.other_keys.get(index).map(|key| &**key) {
         Some(Key::Secret(key)) => Ok(&key.value),
@@ -142,8 +145,8 @@ fn counter_blocks(block_len: usize, len: usize, mut fill: impl FnMut(u32, &mut [
     key
 }
 
-/// Returns `len` if it's in the range 1 to `max_len`.
-fn check_len(len: usize, max_len: usize) -> Result<usize> {
+/// Returns `len` if it's in the range 1 to `max_len`, and fails with `KEY_SIZE_RANGE` otherwise.
+fn validated_len(len: usize, max_len: usize) -> Result<usize> {
     if !(1..=max_len).contains(&len) {
         let message = format!("this gives 1 to {max_len} bytes, not {len}");
         return Err(Error::new(ReturnCode::KEY_SIZE_RANGE, message));
@@ -165,7 +168,7 @@ fn check_fixed_len(requested_len: Option<usize>, output_len: usize) -> Result<()
 /// Keeps the first `len` bytes of a derived value, or all bytes if `len` is `None`. Fails if the value is too
 /// short, or if the result would be empty or too long for a secret key.
 fn truncate_to(mut value: Blob, len: Option<usize>) -> Result<Blob> {
-    let len = check_len(len.unwrap_or(value.len()), value.len().min(limits::MAX_SECRET))?;
+    let len = validated_len(len.unwrap_or(value.len()), value.len().min(limits::MAX_SECRET))?;
     value.truncate(len);
     Ok(value)
 }

@@ -34,6 +34,7 @@ pub(super) fn pkcs12(
         Some(KeyType::Des2) => (Purpose::Key, 16),
         _ => (Purpose::Mac, params.hash.len()),
     };
+    // The mechanism determines the key's length, so the template may only omit or repeat that length.
     keygen.check_len(len.unwrap_or(key_len), len.is_none_or(|len| len == key_len))?;
     check_iterations(params, key_len)?;
 
@@ -44,8 +45,8 @@ pub(super) fn pkcs12(
     Ok(Derived { keys: vec![pkcs12_kdf(params, purpose, key_len)], output: iv })
 }
 
-/// Limits the work of deriving `len` bytes. Each output block takes the full number of iterations, so the
-/// limit applies to their total.
+/// Rejects an iteration count of 0, and a count that would make deriving `len` bytes take too long. Each
+/// block of output takes the full number of iterations, so the limit applies to the total over all blocks.
 fn check_iterations(params: &PasswordBased, len: usize) -> Result<()> {
     let blocks = len.div_ceil(params.hash.len()) as u64;
     let max_total = u64::from(limits::MAX_PBE_ITERATIONS);
@@ -63,6 +64,8 @@ fn check_iterations(params: &PasswordBased, len: usize) -> Result<()> {
 /// must itself convert it to a null-terminated BMPString if it needs that encoding.
 fn pkcs12_kdf(params: &PasswordBased, purpose: Purpose, len: usize) -> Blob {
     let hash = params.hash;
+    // This is the hash's internal block length, which the RFC calls v: 128 bytes for SHA-384 and SHA-512, and
+    // 64 bytes for SHA-1 and SHA-256.
     let block_len = if hash.len() > Hash::Sha256.len() { 128 } else { 64 };
     let diversifier = vec![purpose as u8; block_len];
     let mut input = repeat_to_blocks(&params.salt, block_len);
@@ -76,7 +79,7 @@ fn pkcs12_kdf(params: &PasswordBased, purpose: Purpose, len: usize) -> Blob {
             digest_into(hash, &[&previous], chunk);
         }
 
-        // Each chunk of output is mixed into the input for the next chunk.
+        // The next chunk must differ from this one, so this chunk is added to each block of the input.
         let addend = repeat_to_blocks(chunk, block_len);
         for block in input.chunks_exact_mut(block_len) {
             add_plus_one(block, &addend);

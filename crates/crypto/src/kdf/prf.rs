@@ -9,7 +9,8 @@ use crate::symmetric::secret::SecretKey;
 
 /// Checks that a key's type and length are suitable for a PRF.
 pub(super) fn check_key(prf: Prf, key: &SecretKey) -> Result<()> {
-    // A key type such as `CKK_SHA256_HMAC` restricts the key to the HMAC of one hash.
+    // A key type such as `CKK_SHA256_HMAC` restricts the key to the HMAC of one hash, so any other PRF is
+    // rejected.
     if let KeyType::Hmac(hash) = key.key_type
         && prf != Prf::Hmac(hash)
     {
@@ -37,7 +38,7 @@ pub(super) fn apply(prf: Prf, key: &[u8], parts: &[&[u8]], out: &mut [u8]) -> Re
     match prf {
         Prf::Hmac(hash) => mac::hmac_into(hash, key, parts, out),
         Prf::Cmac => {
-            let mut cmac = Cmac::new(key).map_err(|_| {
+            let mut cmac = Cmac::with_aes(key).map_err(|_| {
                 Error::new(ReturnCode::KEY_SIZE_RANGE, "AES-CMAC takes keys of 16, 24 or 32 bytes")
             })?;
             for part in parts {

@@ -1,11 +1,14 @@
 //! The simple derivations, which concatenate, XOR, extract, encrypt or hash (PKCS#11 3.2 sections 6.17, 6.21
-//! and 6.43).
+//! and 6.43). `base` is the value of the key from which the new key is derived.
+//!
+//! Concatenation, XOR and extraction copy or mask bytes of an input key. With a short result, an attacker
+//! could guess those bytes, so these derivations require a minimum number of them (see [`check_kept_bytes`]).
 
 use strongroom_model::{
     Algorithm, Blob, Error, Mechanism, MechanismSpec, MechanismType, Params, Result, ReturnCode, ck, limits,
 };
 
-use super::{check_len, missing_len, other_key, truncate_to};
+use super::{missing_len, other_key, truncate_to, validated_len};
 use crate::digest::digest_into;
 use crate::ffi::shake::Shake;
 use crate::operations::family::{DerivationRequest, Operation, bad_params, wrong_params};
@@ -15,9 +18,10 @@ pub(super) fn base_and_key(base: &[u8], request: &DerivationRequest<'_>) -> Resu
     let second_key = other_key(request, 0)?;
     let key = base_and_data(base, second_key, request)?;
 
-    // A result that is truncated before the second key reveals nothing about that key.
+    // The second key needs the same protection as the base key, unless the result is truncated before the
+    // second key starts, and thus reveals nothing about it.
     let kept = key.len().saturating_sub(base.len());
-    if kept > 0 && request.protects(1) {
+    if kept > 0 && request.protects_other_key(0) {
         check_kept_bytes(kept, second_key.len())?;
     }
     Ok(key)
@@ -56,27 +60,30 @@ pub(super) fn extract(base: &[u8], first_bit: u64, request: &DerivationRequest<'
     if first_bit >= bits {
         return Err(bad_params(format!("the key has {bits} bits, so that none can begin at {first_bit}")));
     }
-    let len = check_len(request.len.ok_or_else(missing_len)?, base.len())?;
+    let len = validated_len(request.len.ok_or_else(missing_len)?, base.len())?;
     check_base_key_bytes(request, len, base.len())?;
 
     let start = (first_bit / 8) as usize;
     let shift = (first_bit % 8) as u32;
     let mut key = Blob::zeroed(len);
     for (index, byte) in key.iter_mut().enumerate() {
+        // Unless `shift` is 0, each byte of the result straddles two bytes of the base key.
         let pair = [base[(start + index) % base.len()], base[(start + index + 1) % base.len()]];
         *byte = (u16::from_be_bytes(pair) >> (8 - shift)) as u8;
     }
     Ok(key)
 }
 
-/// Derives a key from the leading bytes of the caller's data, encrypted with the base key in ECB or CBC mode.
+/// Encrypts the caller's data with the base key in ECB or CBC mode, and returns the start of the ciphertext
+/// as the new key.
 ///
 /// # Errors
 /// `DATA_LEN_RANGE` if the data is shorter than the new key (PKCS#11 3.2 section 6.17).
 pub(super) fn encrypt(op: &Operation<'_>, len: Option<usize>) -> Result<Blob> {
     let (mechanism, data) = encryption_inputs(op)?;
 
-    // The data is part of the derivation's parameters, so a partial block is an invalid parameter.
+    // The data comes from the mechanism's parameters, so a length that the cipher rejects is reported as an
+    // invalid parameter.
     let encrypted = crate::encrypt(op.key, &mechanism, data).map_err(|error| match error.code {
         ReturnCode::DATA_LEN_RANGE => Error { code: ReturnCode::MECHANISM_PARAM_INVALID, ..error },
         _ => error,
@@ -132,18 +139,18 @@ pub(super) fn shake(spec: &MechanismSpec, base: &[u8], len: Option<usize>) -> Re
         _ => (Shake::Shake128, 32),
     };
 
-    let mut key = Blob::zeroed(check_len(len.unwrap_or(default_len), limits::MAX_SECRET)?);
+    let mut key = Blob::zeroed(validated_len(len.unwrap_or(default_len), limits::MAX_SECRET)?);
     shake.hash_into(&[base], &mut key)?;
     Ok(key)
 }
 
-/// Applies [`check_kept_bytes`] to the base key, unless the base key's value can be read anyway.
+/// Applies [`check_kept_bytes`] to the base key. Skips the check if the caller may read the base key anyway.
 pub(super) fn check_base_key_bytes(request: &DerivationRequest<'_>, kept: usize, total: usize) -> Result<()> {
-    if request.protects(0) { check_kept_bytes(kept, total) } else { Ok(()) }
+    if request.protects_base_key() { check_kept_bytes(kept, total) } else { Ok(()) }
 }
 
-/// Rejects a derived key that contains only a few (`kept`) of an input key's `total` bytes. An attacker could
-/// find so few bytes by brute force, and recover the input key piece by piece (docs/reference/attacks.md,
+/// Rejects a derived key that keeps too few of an input key's bytes: `kept` out of `total`. An attacker could
+/// find a few bytes by brute force, and so recover the input key piece by piece (docs/reference/attacks.md,
 /// A13).
 fn check_kept_bytes(kept: usize, total: usize) -> Result<()> {
     let min_kept = limits::MIN_CUT_KEY.min(total);

@@ -1,5 +1,8 @@
 //! The derivations and MACs of SSL 3.0 and TLS 1.0 to 1.2: master secrets, connection keys, exported keys and
 //! `Finished` messages (RFCs 2246, 5246, 5705, 6101 and 7627; PKCS#11 3.2 sections 6.39 and 6.40).
+//!
+//! Throughout this file, an optional `hash` selects the PRF: `Some` is the PRF of TLS 1.2 with that hash, and
+//! `None` is the PRF of TLS 1.0 and 1.1, which combines MD5 and SHA-1.
 
 use strongroom_model::algorithm_sizes::MIN_TLS_FINISHED;
 use strongroom_model::{
@@ -7,7 +10,7 @@ use strongroom_model::{
     limits,
 };
 
-use super::{check_len, missing_len};
+use super::{missing_len, validated_len};
 use crate::digest::digest_into;
 use crate::ffi::derive as ffi;
 use crate::operations::family::{DerivationRequest, Derived, KeyGeneration, bad_params, wrong_params};
@@ -19,7 +22,12 @@ const SECRET_LEN: usize = 48;
 const MIN_RECORD_MAC_LEN: u32 = 4;
 /// The maximum output of SSL 3.0's derivation in bytes: one MD5 digest for each letter from A to Z.
 const MAX_SSL3_OUTPUT_LEN: usize = 26 * 16;
+/// The byte that pads the key in the inner hash of an SSL 3.0 record MAC (`pad_1` in RFC 6101).
+const INNER_PAD: u8 = 0x36;
+/// The byte that pads the key in the outer hash of an SSL 3.0 record MAC (`pad_2` in RFC 6101).
+const OUTER_PAD: u8 = 0x5c;
 
+/// Runs any SSL or TLS derivation. `base` is the value of the base key, such as a premaster or master secret.
 pub(super) fn derive(
     spec: &MechanismSpec,
     base: &[u8],
@@ -56,12 +64,14 @@ pub(super) fn derive(
             connection_keys(spec, *hash, base, randoms, *sizes)
         }
         (A::TlsPrf, Tls::Prf { label, seed, len }) => {
-            let mut output = Blob::zeroed(check_len(*len as usize, limits::MAX_SECRET)?);
+            // This mechanism creates no key, and returns the PRF's output to the application.
+            let mut output = Blob::zeroed(validated_len(*len as usize, limits::MAX_SECRET)?);
             prf(None, base, label, seed, &mut output)?;
             Ok(Derived { keys: Vec::new(), output })
         }
         (A::TlsKdf, Tls::Exporter { hash, label, randoms, context }) => {
-            let mut key = Blob::zeroed(check_len(request.len.ok_or_else(missing_len)?, limits::MAX_SECRET)?);
+            let mut key =
+                Blob::zeroed(validated_len(request.len.ok_or_else(missing_len)?, limits::MAX_SECRET)?);
             let seed = exporter_seed(spec, randoms, context.as_deref())?;
             prf(*hash, base, label, &seed, &mut key)?;
             Ok(Derived::from_key(key))
@@ -83,24 +93,25 @@ pub(super) fn pre_master(keygen: &KeyGeneration<'_>, params: &Tls, len: Option<u
 }
 
 /// The validated parameters of a MAC mechanism of SSL or TLS. `len` is the length of the MAC in bytes.
-pub(super) enum Mac {
+pub(super) enum MacParams {
     /// The verify data of a `Finished` message. `hash` is the PRF's hash, or `None` before TLS 1.2.
-    Finished { hash: Option<Hash>, len: u32, server: bool },
+    Finished { hash: Option<Hash>, len: u32, is_server: bool },
     /// The MAC of an SSL 3.0 record.
     Record { hash: Hash, len: u32 },
 }
 
-pub(super) fn mac_params(spec: &MechanismSpec, params: &Params) -> Result<Mac> {
+/// Validates the parameters of an SSL or TLS MAC mechanism.
+pub(super) fn mac_params(spec: &MechanismSpec, params: &Params) -> Result<MacParams> {
     match (spec.algorithm, spec.hash, params) {
         (Algorithm::TlsMac, _, Params::Tls(Tls::Finished { hash, len, server }))
             if (MIN_TLS_FINISHED..=limits::MAX_SECRET as u32).contains(len) =>
         {
-            Ok(Mac::Finished { hash: *hash, len: *len, server: *server })
+            Ok(MacParams::Finished { hash: *hash, len: *len, is_server: *server })
         }
         (Algorithm::Ssl3Mac, Some(hash), Params::MacLen(len))
             if (MIN_RECORD_MAC_LEN..=hash.len() as u32).contains(len) =>
         {
-            Ok(Mac::Record { hash, len: *len })
+            Ok(MacParams::Record { hash, len: *len })
         }
         _ => Err(wrong_params(spec.name)),
     }
@@ -110,19 +121,20 @@ pub(super) fn mac_params(spec: &MechanismSpec, params: &Params) -> Result<Mac> {
 /// 3.0 record (RFC 6101 section 5.2.3.1).
 pub(super) fn mac(spec: &MechanismSpec, secret: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
     match mac_params(spec, params)? {
-        Mac::Finished { hash, len, server } => {
+        MacParams::Finished { hash, len, is_server } => {
             let mut mac = Blob::zeroed(len as usize);
-            let label: &[u8] = if server { b"server finished" } else { b"client finished" };
+            let label: &[u8] = if is_server { b"server finished" } else { b"client finished" };
             prf(hash, secret, label, data, &mut mac)?;
             Ok(mac)
         }
-        Mac::Record { hash, len } => {
+        MacParams::Record { hash, len } => {
+            // SSL 3.0 pads the key with 48 bytes for MD5, and with 40 bytes for SHA-1.
             let pad_len = if hash == Hash::Md5 { 48 } else { 40 };
             let mut inner = Blob::zeroed(hash.len());
-            digest_into(hash, &[secret, &[0x36; 48][..pad_len], data], &mut inner);
+            digest_into(hash, &[secret, &[INNER_PAD; 48][..pad_len], data], &mut inner);
 
             let mut mac = Blob::zeroed(hash.len());
-            digest_into(hash, &[secret, &[0x5c; 48][..pad_len], &inner], &mut mac);
+            digest_into(hash, &[secret, &[OUTER_PAD; 48][..pad_len], &inner], &mut mac);
             mac.truncate(len as usize);
             Ok(mac)
         }
@@ -144,8 +156,8 @@ fn check_hash(spec: &MechanismSpec, hash: Option<Hash>) -> Result<()> {
     if hash.is_some() == is_tls12 { Ok(()) } else { Err(wrong_params(spec.name)) }
 }
 
-/// Derives a master secret, whose bytes `fill` computes. The mechanisms for RSA key exchange also return the
-/// client's protocol version, which a Diffie-Hellman premaster secret doesn't contain.
+/// Derives a master secret, whose bytes `fill` computes. For RSA key exchange, the result also has the
+/// client's protocol version as its output. A Diffie-Hellman premaster secret contains no version.
 fn master_secret(
     spec: &MechanismSpec,
     premaster: &[u8],
@@ -175,8 +187,8 @@ fn master_secret(
 
 /// Returns the protocol version at the start of a premaster secret for RSA key exchange.
 ///
-/// If the first two bytes aren't a version of SSL, TLS or DTLS, the base key is some other secret whose bytes
-/// must not be revealed, so the result is two zeros.
+/// If the first two bytes aren't a known version, the result is two zeros instead. The base key is then some
+/// other secret, whose bytes must not be revealed to the application.
 fn client_version(spec: &MechanismSpec, premaster: &[u8]) -> Result<Blob> {
     if premaster.len() != SECRET_LEN {
         return Err(Error::new(
@@ -185,12 +197,14 @@ fn client_version(spec: &MechanismSpec, premaster: &[u8]) -> Result<Blob> {
         ));
     }
 
+    // SSL 3.0 to TLS 1.3 have the versions 3.0 to 3.4. DTLS 1.0 and 1.2 have 0xfeff and 0xfefd.
     let starts_with_version = matches!(premaster, [3, 0..=4, ..] | [0xfe, 0xfd | 0xff, ..]);
     Ok(if starts_with_version { Blob::from(&premaster[..2]) } else { Blob::from([0, 0]) })
 }
 
-/// Derives the client's and the server's MAC keys and cipher keys, in that order, and omits keys of length 0.
-/// The initialization vectors are returned to the application.
+/// Derives the keys of a connection in this order: client MAC key, server MAC key, client cipher key, server
+/// cipher key. Keys of length 0 are omitted. The two initialization vectors aren't keys, and are returned in
+/// [`Derived::output`].
 fn connection_keys(
     spec: &MechanismSpec,
     hash: Option<Hash>,
@@ -200,7 +214,7 @@ fn connection_keys(
 ) -> Result<Derived> {
     let mac_len = sizes.mac as usize;
     let key_len = sizes.key as usize;
-    // `CKM_TLS12_KEY_SAFE_DERIVE` never returns initialization vectors.
+    // `CKM_TLS12_KEY_SAFE_DERIVE` must not return initialization vectors, so it ignores their requested size.
     let iv_len = if spec.algorithm == Algorithm::Tls12KeySafe { 0 } else { sizes.iv as usize };
     if mac_len.max(key_len).max(iv_len) > limits::MAX_SECRET || mac_len + key_len == 0 {
         return Err(bad_params(format!("keys of a connection have 1 to {} bytes", limits::MAX_SECRET)));

@@ -1,4 +1,5 @@
-//! The public keys that verify approvers' signatures on quorum tokens and challenges.
+//! The public keys of approvers. An approver is a user who signs a quorum token to allow another user's
+//! operation, or a challenge to log in with multi-factor authentication (MFA).
 //!
 //! As on AWS CloudHSM, an approver's key is RSA-2048 (AWS CloudHSM User Guide, "Set up MFA for CloudHSM CLI":
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/set-up-mfa-for-cloudhsm-cli.html>).
@@ -13,6 +14,9 @@ use strongroom_model::{AttributeType, Attributes, Error, Hash, Result, ReturnCod
 
 use crate::encoding::spki;
 use crate::rsa::RsaPublic;
+
+/// The minimum public exponent, 65,537, in big-endian order.
+const MIN_EXPONENT: &[u8] = &[1, 0, 1];
 
 /// An RSA-2048 public key that verifies signatures with RSASSA-PKCS1-v1_5 and SHA-256 (RFC 8017 section 8.2).
 #[derive(Clone, Debug)]
@@ -42,11 +46,13 @@ impl ApproverKey {
         let modulus = numbers.modulus.as_bytes();
         let exponent = numbers.public_exponent.as_bytes();
 
-        // Both numbers are big-endian without leading zeros, and 65,537 is [1, 0, 1].
-        if modulus.len() * 8 != Self::BITS as usize || modulus[0] & 0x80 == 0 {
+        // Both numbers are big-endian without leading zeros, so they can be compared as bytes.
+        let has_required_bits = modulus.len() * 8 == Self::BITS as usize && modulus[0] & 0x80 != 0;
+        if !has_required_bits {
             return Err(invalid_key("must have 2048 bits: generate one with `openssl genrsa 2048`"));
         }
-        let is_large_enough = exponent.len() > 3 || (exponent.len() == 3 && exponent >= &[1, 0, 1][..]);
+        let is_large_enough = exponent.len() > MIN_EXPONENT.len()
+            || (exponent.len() == MIN_EXPONENT.len() && exponent >= MIN_EXPONENT);
         if !is_large_enough {
             return Err(invalid_key("must have a public exponent of at least 65537"));
         }

@@ -86,9 +86,11 @@ impl Key {
     /// | DSA | `PRIME`, `SUBPRIME`, `BASE`, `VALUE` | |
     /// | secret | `VALUE` | `VALUE_LEN` |
     ///
-    /// An RSA key has 1,024 to 8,192 bits, and an odd public exponent from 3 to below 2^33. Its optional
-    /// components are computed if they're missing. `EC_PARAMS` names the curve by OID or by a
-    /// PrintableString.
+    /// An RSA key has 1,024 to 8,192 bits, or as few as 512 for a public key. Its public exponent is odd, at
+    /// least 3 and below 2^33. Its optional components are computed if they're missing.
+    ///
+    /// `EC_PARAMS` names the curve by OID or by a PrintableString. For a Weierstrass curve, it may also
+    /// contain the explicit parameters of a known curve.
     ///
     /// # Errors
     /// - `ATTRIBUTE_VALUE_INVALID` for components that are inconsistent or out of range, and for points that
@@ -201,10 +203,11 @@ impl Key {
     /// For an AES or DES key, the check value is the start of an encrypted block of zeros. For other secret
     /// keys, it's the start of the SHA-1 of the value.
     ///
-    /// The standard defines no check value for public and private keys. Strongroom uses the SHA-1 of the
-    /// modulus, the uncompressed point or the public value, so both keys of a pair have the same check value.
+    /// The standard defines no check value for public and private keys. For those, Strongroom uses the start
+    /// of the SHA-1 of the public material: the modulus, the uncompressed point or the public value. Both
+    /// keys of a pair thus have the same check value.
     pub fn check_value(&self) -> Result<[u8; 3]> {
-        let material = match self {
+        let public_material = match self {
             Self::Secret(key) => return key.check_value(),
             Self::DhPrivate(key) => key_number(&key.public()?.attributes(), AttributeType::VALUE).to_vec(),
             Self::DhPublic(key) => key_number(&key.attributes(), AttributeType::VALUE).to_vec(),
@@ -226,7 +229,7 @@ impl Key {
             Self::SlhDsaPublic(key) => key.value().to_vec(),
             Self::HashBasedPublic(key) => key.value().to_vec(),
         };
-        Ok(sha1_check_value(&material))
+        Ok(sha1_check_value(&public_material))
     }
 
     /// Returns the public key, or the public half of a private key, as a DER SubjectPublicKeyInfo.
@@ -269,8 +272,8 @@ fn class_mismatch(class: ObjectClass, key_type: KeyType) -> Error {
     )
 }
 
-/// Returns the attributes that are missing from an imported key or aren't in their canonical form. The caller
-/// merges the result into the imported attributes.
+/// Completes an imported key. Returns the attributes that were missing, and the canonical form of those that
+/// weren't canonical. The caller merges the result into the imported attributes.
 ///
 /// | key | completed attributes |
 /// |---|---|
@@ -284,10 +287,10 @@ fn class_mismatch(class: ObjectClass, key_type: KeyType) -> Error {
 /// | XMSS public | `PARAMETER_SET` |
 /// | secret | `VALUE_LEN` |
 ///
-/// Big integers lose their leading zeros.
+/// The canonical form of a big integer has no leading zeros.
 ///
 /// # Errors
-/// The errors of [`Key::from_attributes`]. If this function succeeds, so does parsing the same attributes.
+/// The same as for [`Key::from_attributes`], so a key that passes this function can also be parsed.
 pub fn complete_import(class: ObjectClass, key_type: KeyType, attributes: &Attributes) -> Result<Attributes> {
     let complete = match Key::from_attributes(class, key_type, attributes)? {
         Key::DhPrivate(key) => key.attributes(),
@@ -338,17 +341,17 @@ pub fn curve_bits(key_type: KeyType, attributes: &Attributes) -> u32 {
     bits.unwrap_or(0)
 }
 
-/// Returns the key type that matches a key's curve. The result differs from `stated` only for a Montgomery
-/// curve with the Edwards key type, which is how SoftHSM stores such keys.
+/// Returns the key type that matches a key's curve. SoftHSM stores keys on Montgomery curves with the Edwards
+/// key type, so for such a key the result is the Montgomery type. In all other cases, it's `stated`.
 pub fn real_key_type(stated: KeyType, attributes: &Attributes) -> KeyType {
-    if stated == KeyType::EcEdwards && curve_bits(KeyType::EcMontgomery, attributes) > 0 {
+    if stated == KeyType::EcEdwards && ByteCurve::from_attributes(CurveForm::Montgomery, attributes).is_ok() {
         KeyType::EcMontgomery
     } else {
         stated
     }
 }
 
-/// Returns a big integer from the attributes that a parsed key has produced.
+/// Returns a big integer from the result of a parsed key's `attributes` method.
 ///
 /// # Panics
 ///

@@ -5,7 +5,7 @@ use zeroize::Zeroizing;
 
 use super::library_error;
 use crate::ffi::AwsLcError;
-use crate::ffi::cipher::{BLOCK_LEN, BlockCipher, Cipher, Mode};
+use crate::ffi::cipher::{BLOCK_LEN, BlockCipher, Cipher, Direction, Mode};
 
 /// The number of bytes to encrypt at a time, which bounds the stack buffer for the discarded ciphertext.
 const CHUNK_LEN: usize = 4096;
@@ -15,6 +15,7 @@ pub(super) struct CbcMac {
     cbc: Cipher,
     /// The most recent block of ciphertext.
     last_block: Zeroizing<[u8; BLOCK_LEN]>,
+    /// Whether any data has been encrypted yet. An empty message needs a whole block of padding.
     has_data: bool,
     /// The additional state of XCBC, or `None` for a plain CBC-MAC.
     xcbc: Option<Xcbc>,
@@ -34,14 +35,15 @@ impl CbcMac {
     /// Starts a plain CBC-MAC. An incomplete last block is padded with zeros, and an empty message is treated
     /// as one block of zeros.
     pub(super) fn new(mode: Mode, key: &[u8]) -> Result<Self> {
-        let cbc = Cipher::new(mode, true, key, &[0; BLOCK_LEN][..mode.block_len()]).map_err(library_error)?;
+        let iv = &[0; BLOCK_LEN][..mode.block_len()];
+        let cbc = Cipher::new(mode, Direction::Encrypt, key, iv).map_err(library_error)?;
         Ok(Self { cbc, last_block: Zeroizing::default(), has_data: false, xcbc: None })
     }
 
     /// Starts an AES-XCBC-MAC.
     pub(super) fn xcbc(key: &[u8]) -> Result<Self> {
-        // The subkeys K1 to K3 are the encryptions of blocks that repeat the bytes 1 to 3.
-        let cipher = BlockCipher::new(true, key).map_err(library_error)?;
+        // XCBC derives its subkeys K1, K2 and K3 by encrypting blocks that are filled with 1, 2 and 3.
+        let cipher = BlockCipher::new(Direction::Encrypt, key).map_err(library_error)?;
         let [cbc_key, complete_mask, padded_mask] = [1, 2, 3].map(|byte| {
             let mut subkey = Zeroizing::new([byte; BLOCK_LEN]);
             cipher.apply(&mut subkey);
@@ -57,13 +59,15 @@ impl CbcMac {
     pub(super) fn update(&mut self, data: &[u8]) -> std::result::Result<(), AwsLcError> {
         let Some(xcbc) = &mut self.xcbc else { return self.process(data) };
 
-        // XCBC masks the last block before encrypting it, so a block is held back until more data follows it.
+        // XCBC masks the last block before encrypting it, so each block is held back until more data shows
+        // that it isn't the last. First fill up the block that is already held.
         let (head, rest) = data.split_at(data.len().min(BLOCK_LEN - xcbc.held.len()));
         xcbc.held.extend_from_slice(head);
         if rest.is_empty() {
             return Ok(());
         }
 
+        // More data follows the held block. Hold back the last 1 to 16 bytes instead, and encrypt all others.
         let (ready, last) = rest.split_at((rest.len() - 1) / BLOCK_LEN * BLOCK_LEN);
         let previously_held = Zeroizing::new(xcbc.held.to_vec());
         xcbc.held.clear();
@@ -73,7 +77,8 @@ impl CbcMac {
         self.process(ready)
     }
 
-    /// Pads the message, and returns the last block of ciphertext. With DES, only the first 8 bytes are used.
+    /// Pads the message, and returns the last block of ciphertext. A DES block fills only the first 8 bytes
+    /// of the result.
     pub(super) fn finish(mut self) -> std::result::Result<Zeroizing<[u8; BLOCK_LEN]>, AwsLcError> {
         if let Some(Xcbc { complete_mask, padded_mask, held }) = self.xcbc.take() {
             let mut block = Zeroizing::new([0; BLOCK_LEN]);
@@ -81,6 +86,7 @@ impl CbcMac {
             let mask = if held.len() == BLOCK_LEN {
                 complete_mask
             } else {
+                // The padding is a single 1 bit, followed by zeros.
                 block[held.len()] = 0x80;
                 padded_mask
             };
@@ -94,7 +100,7 @@ impl CbcMac {
 
         let block_len = self.cbc.block_len();
         let padding_len =
-            if self.has_data { (block_len - self.cbc.pending()) % block_len } else { block_len };
+            if self.has_data { (block_len - self.cbc.pending_len()) % block_len } else { block_len };
         self.process(&[0; BLOCK_LEN][..padding_len])?;
         Ok(self.last_block)
     }

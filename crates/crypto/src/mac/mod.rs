@@ -9,13 +9,13 @@ use subtle::ConstantTimeEq;
 
 use self::cbc::CbcMac;
 use crate::ffi::cipher::chacha::Poly1305;
-use crate::ffi::cipher::{BLOCK_LEN, Cipher, Mode};
+use crate::ffi::cipher::{BLOCK_LEN, Cipher, Direction, Mode};
 use crate::ffi::{AwsLcError, mac as ffi};
 use crate::operations::family::{AlgorithmFamily, Operation, bad_params, wrong_params};
 use crate::operations::one_shot::Input;
 use crate::operations::stream::{Multipart, StreamKind};
 
-/// The maximum length of a MAC in bytes, which HMAC-SHA512 reaches.
+/// The maximum length of a MAC in bytes, which is the length of HMAC-SHA512.
 const MAX_MAC_LEN: usize = 64;
 
 /// The panic message for a failed HMAC. AWS-LC's HMAC fails only when memory is exhausted, which is also
@@ -27,14 +27,14 @@ pub(crate) struct Mac;
 
 impl AlgorithmFamily for Mac {
     fn sign(&self, op: &Operation<'_>, input: Input<'_>) -> Result<Blob> {
-        sign_with(&op.secret()?.value, op.spec, op.params, input.mac_message()?)
+        sign_with_params(&op.secret()?.value, op.spec, op.params, input.mac_message()?)
     }
 
     fn verify(&self, op: &Operation<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
         compare(&self.sign(op, input)?, signature)
     }
 
-    fn open(&self, _kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+    fn open_stream(&self, _kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
         Ok(Box::new(MacStream::start(&op.secret()?.value, op.spec, op.params)?))
     }
 }
@@ -47,16 +47,16 @@ impl AlgorithmFamily for Mac {
 /// - `MECHANISM_INVALID` if the mechanism isn't a MAC
 /// - `MECHANISM_PARAM_INVALID` if the mechanism needs parameters
 pub fn sign(key: &[u8], spec: &MechanismSpec, data: &[u8]) -> Result<Blob> {
-    sign_with(key, spec, &Params::None, data)
+    sign_with_params(key, spec, &Params::None, data)
 }
 
-fn sign_with(key: &[u8], spec: &MechanismSpec, params: &Params, data: &[u8]) -> Result<Blob> {
-    // A full-length HMAC is a single AWS-LC call, which needs no stream.
+fn sign_with_params(key: &[u8], spec: &MechanismSpec, params: &Params, data: &[u8]) -> Result<Blob> {
+    // This is a fast path: a full-length HMAC takes a single call to AWS-LC, without setting up a stream.
     if spec.algorithm == Algorithm::Hmac
         && matches!(params, Params::None)
         && let Some(hash) = spec.hash
     {
-        check_key(key, spec)?;
+        check_key_len(key, spec)?;
         let mut out = Blob::zeroed(hash.len());
         ffi::hmac(hash, key, data, &mut out).map_err(library_error)?;
         return Ok(out);
@@ -86,6 +86,7 @@ pub fn hmac(hash: Hash, key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
 
 /// Writes the HMAC of the concatenated parts to `out`, which must have the hash's length.
 pub(crate) fn hmac_into(hash: Hash, key: &[u8], parts: &[&[u8]], out: &mut [u8]) {
+    // A single part needs only one call to AWS-LC.
     if let [data] = parts {
         return ffi::hmac(hash, key, data, out).expect(OUT_OF_MEMORY);
     }
@@ -113,7 +114,7 @@ enum State {
 }
 
 impl State {
-    /// Starts any algorithm except GMAC, which needs its parameters.
+    /// Starts any algorithm except GMAC, which needs an IV and is started by [`start_gmac`].
     fn new(key: &[u8], spec: &MechanismSpec) -> Result<Self> {
         Ok(match (spec.algorithm, spec.hash) {
             (Algorithm::Hmac | Algorithm::HmacGeneral, Some(hash)) => {
@@ -130,7 +131,7 @@ impl State {
                 Self::Poly1305(Poly1305::new(key))
             }
             // The remaining mechanisms are the variants of AES-CMAC.
-            _ => Self::Cmac(ffi::Cmac::new(key).map_err(library_error)?),
+            _ => Self::Cmac(ffi::Cmac::with_aes(key).map_err(library_error)?),
         })
     }
 }
@@ -162,8 +163,10 @@ impl MacStream {
 
     fn start(key: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
         let full_len = full_mac_len(spec)?;
-        check_key(key, spec)?;
+        check_key_len(key, spec)?;
 
+        // GMAC takes the GCM parameters, a general-length mechanism takes the length of the MAC, and all
+        // other mechanisms take no parameters.
         let len = match params {
             Params::Gcm { iv, aad, tag_bits } if spec.algorithm == Algorithm::AesGmac => {
                 return start_gmac(key, iv, aad, *tag_bits);
@@ -189,7 +192,7 @@ impl MacStream {
             State::Hmac(hmac, _) => hmac.update(data),
             State::Cmac(cmac) => cmac.update(data),
             State::Cbc(cbc) => cbc.update(data),
-            State::Gmac(gcm) => gcm.aad(data),
+            State::Gmac(gcm) => gcm.add_aad(data),
             State::Poly1305(poly1305) => {
                 poly1305.update(data);
                 Ok(())
@@ -231,7 +234,7 @@ impl MacStream {
     }
 }
 
-/// Returns the length of a mechanism's MAC in bytes, or the maximum length if the caller chooses the length.
+/// Returns the untruncated length of a mechanism's MAC in bytes. Fails if the mechanism isn't a MAC.
 fn full_mac_len(spec: &MechanismSpec) -> Result<usize> {
     if spec.algorithm.family() == Family::Mac
         && let Some(len) = spec.mac_len(&Params::None)
@@ -254,16 +257,16 @@ fn start_gmac(key: &[u8], iv: &[u8], aad: &[u8], tag_bits: u8) -> Result<MacStre
         return Err(bad_params("GMAC takes an IV of 1 to 1,024 bytes and a tag of 32 to 128 bits"));
     }
 
-    let gcm = Cipher::new(Mode::Gcm, true, key, iv).map_err(library_error)?;
+    let gcm = Cipher::new(Mode::Gcm, Direction::Encrypt, key, iv).map_err(library_error)?;
     Ok(MacStream { state: State::Gmac(gcm), len: usize::from(tag_bits / 8) })
 }
 
 /// Checks that the mechanism accepts a key of this length.
-fn check_key(key: &[u8], spec: &MechanismSpec) -> Result<()> {
+fn check_key_len(key: &[u8], spec: &MechanismSpec) -> Result<()> {
     let in_range = (spec.min_key..=spec.max_key).contains(&(key.len() as u64));
     let is_valid = match spec.algorithm {
         Algorithm::Hmac | Algorithm::HmacGeneral | Algorithm::Poly1305 => in_range,
-        // AES keys have 16, 24 or 32 bytes, and DES keys have 8, 16 or 24.
+        // The other MACs use AES or DES, whose key lengths are the multiples of 8 bytes within the range.
         _ => in_range && key.len().is_multiple_of(8),
     };
     if is_valid { Ok(()) } else { Err(wrong_key_len(key, spec)) }

@@ -1,5 +1,8 @@
-//! The interface between the entry points and the algorithms: the [`AlgorithmFamily`] trait, the types of its
-//! arguments and results, and the dispatch from a mechanism to its family.
+//! The interface between the crate's entry points, such as [`crate::sign`], and the algorithms.
+//!
+//! Each PKCS#11 mechanism belongs to an [`AlgorithmFamily`], such as RSA or AES. An entry point builds an
+//! [`Operation`] or a [`KeyGeneration`], which looks up the mechanism's row in the mechanism table
+//! ([`strongroom_model::MECHANISMS`]) and its family. The entry point then calls the family's method.
 
 use std::sync::Arc;
 
@@ -13,6 +16,9 @@ use crate::post_quantum::{hashbased, mldsa, mlkem, slhdsa};
 use crate::symmetric::secret::{SecretKey, Secrets};
 use crate::symmetric::{aes, chacha, des};
 use crate::{Input, Key, KeyPair, dh, dsa, kdf, mac, rsa};
+
+/// The empty list of allowed lengths, with which an unwrapped or decrypted value may have any length.
+pub(crate) const ANY_LEN: &[usize] = &[];
 
 /// Returns the family that implements a mechanism, or `None` if the mechanism doesn't support `purpose`,
 /// which is a `CKF_*` flag.
@@ -44,8 +50,8 @@ fn family_for(spec: &MechanismSpec, purpose: u64) -> Option<&'static dyn Algorit
 
 /// A group of related mechanisms, such as all RSA mechanisms.
 ///
-/// A family overrides the operations that it supports. The others are never called, because the entry points
-/// first check the mechanism's purposes in the mechanism table.
+/// A family overrides the methods for the operations that it supports. The entry points first check that the
+/// mechanism table lists the operation for the mechanism, so most of the failing defaults are only fallbacks.
 pub(crate) trait AlgorithmFamily: Sync {
     /// Creates a signature or a MAC.
     fn sign(&self, op: &Operation<'_>, _input: Input<'_>) -> Result<Blob> {
@@ -87,9 +93,8 @@ pub(crate) trait AlgorithmFamily: Sync {
         Err(op.wrong_key())
     }
 
-    /// Unwraps a key. `lengths` lists the lengths in bytes that the key may have, and is empty if any length
-    /// is allowed.
-    fn unwrap(&self, op: &Operation<'_>, _wrapped: &[u8], _lengths: &[usize]) -> Result<Blob> {
+    /// Unwraps a key. `allowed_lens` lists the lengths in bytes that the key may have, or is [`ANY_LEN`].
+    fn unwrap(&self, op: &Operation<'_>, _wrapped: &[u8], _allowed_lens: &[usize]) -> Result<Blob> {
         Err(op.wrong_key())
     }
 
@@ -138,14 +143,14 @@ pub(crate) trait AlgorithmFamily: Sync {
     }
 
     /// Validates the key and the parameters of a multi-part operation, before any data arrives.
-    fn check(&self, _kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+    fn check_stream(&self, _kind: StreamKind, op: &Operation<'_>) -> Result<()> {
         Err(op.wrong_key())
     }
 
     /// Starts a multi-part operation. By default, a signature mechanism with a hash hashes each part as it
     /// arrives, and any other mechanism buffers the parts until the operation finishes.
-    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
-        self.check(kind, op)?;
+    fn open_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+        self.check_stream(kind, op)?;
 
         Ok(match (kind, op.spec.hash) {
             (StreamKind::Sign | StreamKind::Verify, Some(hash)) => stream::hashing(op, hash),
@@ -176,18 +181,23 @@ pub struct DerivationRequest<'a> {
     pub other_keys: &'a [Arc<Key>],
     /// The lengths in bytes of the additional keys that a derivation of NIST SP 800-108 creates.
     pub additional_key_lens: &'a [usize],
-    /// Whether the value of each input key can be read anyway: first the base key, then the keys in
-    /// `other_keys`.
+    /// For each input key, whether the user may read its value anyway. The first entry is for the base key,
+    /// and the remaining entries are for `other_keys`.
     ///
-    /// A key whose entry is `false` or missing is protected: no derived key may contain so few of its bytes
-    /// that an attacker could guess the key piece by piece (docs/reference/attacks.md, A13).
+    /// A key whose entry is `false` or missing is protected. A derived key must then not contain just a few
+    /// of its bytes, because an attacker could guess the key piece by piece (docs/reference/attacks.md, A13).
     pub readable: &'a [bool],
 }
 
 impl DerivationRequest<'_> {
-    /// Returns whether an input key must be protected from piecewise guessing. Index 0 is the base key.
-    pub(crate) fn protects(&self, index: usize) -> bool {
-        self.readable.get(index) != Some(&true)
+    /// Returns whether the base key must be protected from being guessed piece by piece.
+    pub(crate) fn protects_base_key(&self) -> bool {
+        self.readable.first() != Some(&true)
+    }
+
+    /// Returns whether `other_keys[index]` must be protected from being guessed piece by piece.
+    pub(crate) fn protects_other_key(&self, index: usize) -> bool {
+        self.readable.get(1 + index) != Some(&true)
     }
 }
 
@@ -241,7 +251,7 @@ impl<'a> Operation<'a> {
     /// Returns the key as a secret key. Fails unless it's a secret key of a type that the mechanism accepts.
     pub(crate) fn secret(&self) -> Result<&'a SecretKey> {
         match self.key {
-            Key::Secret(key) if key.serves(self.spec) => Ok(key),
+            Key::Secret(key) if key.is_accepted_by(self.spec) => Ok(key),
             _ => Err(self.wrong_key()),
         }
     }
@@ -281,8 +291,8 @@ impl<'a> KeyGeneration<'a> {
         Ok(Self { spec, params: &mechanism.params, family })
     }
 
-    /// Fails with `KEY_SIZE_RANGE` for a key of `value_len` bytes, unless the family has found that this
-    /// length `is_supported`.
+    /// Fails with `KEY_SIZE_RANGE` unless `is_supported`. The caller decides which lengths are supported, and
+    /// `value_len` serves only for the error message.
     pub(crate) fn check_len(&self, value_len: usize, is_supported: bool) -> Result<()> {
         if is_supported {
             return Ok(());
@@ -319,12 +329,12 @@ pub(crate) fn check_no_params(params: &Params) -> Result<()> {
     Err(bad_params("the mechanism takes no parameters"))
 }
 
-/// Returns a `MECHANISM_PARAM_INVALID` error.
+/// Returns a `MECHANISM_PARAM_INVALID` error with a specific message.
 pub(crate) fn bad_params(message: impl Into<String>) -> Error {
     Error::new(ReturnCode::MECHANISM_PARAM_INVALID, message)
 }
 
-/// Returns the error for parameters that the mechanism called `name` doesn't accept.
+/// Returns a `MECHANISM_PARAM_INVALID` error with a generic message, for the mechanism called `name`.
 pub(crate) fn wrong_params(name: &str) -> Error {
     bad_params(format!("{name} takes other parameters"))
 }

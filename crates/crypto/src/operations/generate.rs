@@ -13,6 +13,7 @@ pub struct KeyPair {
     /// - RSA: `MODULUS`, `MODULUS_BITS` and `PUBLIC_EXPONENT`
     /// - elliptic curves: `EC_PARAMS` and `EC_POINT`
     /// - ML-KEM, ML-DSA and SLH-DSA: `PARAMETER_SET` and `VALUE`
+    /// - Diffie-Hellman and DSA: the group's numbers and `VALUE`
     pub public: Attributes,
     /// The key material of the private key:
     ///
@@ -20,6 +21,7 @@ pub struct KeyPair {
     /// - elliptic curves: `EC_PARAMS` and `VALUE`
     /// - ML-KEM and ML-DSA: `PARAMETER_SET`, `SEED` and `VALUE`
     /// - SLH-DSA: `PARAMETER_SET` and `VALUE`
+    /// - Diffie-Hellman and DSA: the group's numbers and `VALUE`
     pub private: Attributes,
     /// The parsed private key.
     pub key: Key,
@@ -27,11 +29,12 @@ pub struct KeyPair {
     pub public_key: Key,
 }
 
-/// Generates a key pair from these attributes of the public key's template:
+/// Generates a key pair. These attributes of the public key's template determine its size or parameters:
 ///
 /// - RSA: `MODULUS_BITS` (even, 1,024 to 8,192) and `PUBLIC_EXPONENT` (odd, 3 to 2^32 - 1, by default 65,537)
 /// - elliptic curves: `EC_PARAMS`
 /// - ML-KEM, ML-DSA and SLH-DSA: `PARAMETER_SET`
+/// - Diffie-Hellman and DSA: `PRIME`, `BASE` and, except for PKCS #3 Diffie-Hellman, `SUBPRIME`
 ///
 /// RSA is slow: a key of 2,048 bits takes about 50 ms, and a key of 8,192 bits takes seconds.
 ///
@@ -47,7 +50,7 @@ pub fn generate_pair(mechanism: &Mechanism, public_template: &Attributes) -> Res
 }
 
 /// Generates the value of a secret key of `value_len` bytes. An AES key has 16, 24 or 32 bytes, and a generic
-/// secret has 1 to 4,096.
+/// secret has 1 to 4,096. For the mechanisms that derive a key from a password, use [`generate_key`].
 ///
 /// # Errors
 /// `KEY_SIZE_RANGE` for an unsupported length, `MECHANISM_INVALID` or `MECHANISM_PARAM_INVALID`.
@@ -56,7 +59,8 @@ pub fn generate_secret(mechanism: &Mechanism, value_len: usize) -> Result<Blob> 
     keygen.family.generate_secret(&keygen, value_len)
 }
 
-/// Generates the value of a secret key, along with any other outputs of the mechanism.
+/// Generates the value of a secret key with any mechanism. Unlike [`generate_secret`], this function also
+/// returns the mechanism's other outputs, such as an initialization vector.
 ///
 /// The value is random, except that PBKDF2 and PKCS #12 derive it from a password. `len` is in bytes, and may
 /// be `None` for mechanisms that determine the length themselves.

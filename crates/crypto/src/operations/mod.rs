@@ -1,5 +1,5 @@
-//! The entry points that the node calls: key generation, single-part operations and multi-part operations.
-//! Each entry point dispatches to the algorithm family of its mechanism (see `family.rs`).
+//! The crate's entry points: key generation, single-part operations and multi-part operations. Each entry
+//! point dispatches to the algorithm family of its mechanism, such as RSA or AES (see [`family`]).
 
 pub(crate) mod family;
 pub(crate) mod generate;

@@ -1,11 +1,11 @@
 //! The entry points for single-part operations, which receive all data at once. Each function dispatches to
-//! the algorithm family of its mechanism.
+//! the algorithm family of its mechanism, such as RSA or AES.
 
 use std::borrow::Cow;
 
 use strongroom_model::{Blob, Error, Hash, Mechanism, Purposes, Result, ReturnCode};
 
-use crate::operations::family::{DerivationRequest, Derived, Encapsulated, Operation};
+use crate::operations::family::{ANY_LEN, DerivationRequest, Derived, Encapsulated, Operation};
 use crate::{Key, digest};
 
 /// The data to sign or verify.
@@ -25,7 +25,8 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Hashes a message, or checks that a precomputed digest has the length of `hash`.
+    /// Returns the digest for `hash`. A message is hashed, and a precomputed digest is returned unchanged if
+    /// it has the hash's length.
     pub(crate) fn to_digest(self, hash: Hash) -> Result<Cow<'a, [u8]>> {
         match self {
             Self::Message(message) => Ok(digest::digest(hash, &[message]).into()),
@@ -134,6 +135,8 @@ pub fn decrypt_owned(key: &Key, mechanism: &Mechanism, data: Blob) -> Result<Blo
 /// ECDH without a KDF returns the trailing bytes of the shared secret (PKCS#11 3.2 section 6.3, "Elliptic
 /// Curve Diffie-Hellman key derivation").
 ///
+/// Derivations from secret keys aren't supported here, and need [`derive_all`].
+///
 /// # Errors
 /// - `MECHANISM_PARAM_INVALID` for invalid parameters, including an invalid public point
 /// - `TEMPLATE_INCOMPLETE` if a KDF needs a length
@@ -147,8 +150,8 @@ pub fn derive(key: &Key, mechanism: &Mechanism, len: Option<usize>) -> Result<Bl
 /// Derives all outputs of a mechanism: one key, several keys, or data for the application.
 ///
 /// # Errors
-/// The errors of [`derive()`]. `KEY_SIZE_RANGE` also means that the new key would contain so few bytes of an
-/// input key that an attacker could guess them (docs/reference/attacks.md, A13).
+/// The errors of [`derive()`]. `KEY_SIZE_RANGE` is also returned if the new key would contain so few bytes of
+/// an input key that an attacker could guess them (docs/reference/attacks.md, A13).
 pub fn derive_all(key: &Key, mechanism: &Mechanism, request: &DerivationRequest<'_>) -> Result<Derived> {
     let op = Operation::new(key, mechanism, Purposes::DERIVE)?;
     op.family.derive_all(&op, request)
@@ -178,16 +181,18 @@ pub fn wrap(wrapping: &Key, mechanism: &Mechanism, plain: &[u8]) -> Result<Blob>
 /// `WRAPPED_KEY_INVALID`, `WRAPPED_KEY_LEN_RANGE`, `UNWRAPPING_KEY_TYPE_INCONSISTENT`,
 /// `UNWRAPPING_KEY_SIZE_RANGE`, `MECHANISM_INVALID`, `MECHANISM_PARAM_INVALID`.
 pub fn unwrap(unwrapping: &Key, mechanism: &Mechanism, wrapped: &[u8]) -> Result<Blob> {
-    unwrap_secret(unwrapping, mechanism, wrapped, &[])
+    unwrap_secret(unwrapping, mechanism, wrapped, ANY_LEN)
 }
 
-/// Unwraps a secret key like [`unwrap`]. `lengths` lists the lengths in bytes that the key may have, and is
-/// empty if any length is allowed.
+/// Unwraps a secret key like [`unwrap`]. `allowed_lens` lists the lengths in bytes that the key may have, and
+/// is empty if any length is allowed.
 ///
-/// With PKCS #1 v1.5, a key of any other length counts as invalid padding, and the pseudorandom substitute
-/// has one of the allowed lengths. If the caller rejected wrong lengths itself, its error would reveal
-/// whether the padding was valid, which enables Bleichenbacher's attack. The other mechanisms return the
-/// unwrapped key regardless of its length.
+/// With PKCS #1 v1.5, a key of any other length is treated like invalid padding: the result is a pseudorandom
+/// substitute of an allowed length. The caller can't do this check itself, because its error would reveal
+/// whether the padding was valid, which enables Bleichenbacher's attack.
+///
+/// Mechanisms with zero padding use the list to strip that padding. Apart from PKCS #1 v1.5, a
+/// mechanism returns the unwrapped key even if its length isn't in the list.
 ///
 /// # Errors
 /// The errors of [`unwrap`].
@@ -195,10 +200,10 @@ pub fn unwrap_secret(
     unwrapping: &Key,
     mechanism: &Mechanism,
     wrapped: &[u8],
-    lengths: &[usize],
+    allowed_lens: &[usize],
 ) -> Result<Blob> {
     let op = Operation::new(unwrapping, mechanism, Purposes::UNWRAP)?;
-    op.family.unwrap(&op, wrapped, lengths).map_err(|error| match error.code {
+    op.family.unwrap(&op, wrapped, allowed_lens).map_err(|error| match error.code {
         ReturnCode::KEY_TYPE_INCONSISTENT => with_code(error, ReturnCode::UNWRAPPING_KEY_TYPE_INCONSISTENT),
         _ => error,
     })

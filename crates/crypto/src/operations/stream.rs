@@ -7,8 +7,8 @@ use crate::digest::DigestStream;
 use crate::operations::family::Operation;
 use crate::operations::one_shot::{self, Input};
 
-/// The default number of bytes that a stream buffers for a mechanism that needs all data at once. RSA accepts
-/// less when the stream finishes.
+/// The default limit on the bytes that a stream buffers for a mechanism that needs all data at once. The
+/// mechanism may have a lower limit, as RSA does, which applies when the stream finishes.
 pub(crate) const MAX_BUFFERED_LEN: usize = 4096;
 
 /// The operation that a [`Stream`] performs.
@@ -45,8 +45,8 @@ impl StreamKind {
 
 /// A multi-part operation. The stream keeps its own reference to the key.
 ///
-/// Some mechanisms need all data at once, such as RSA and ECDSA without a hash. For those, the stream buffers
-/// the data up to a limit, and processes it when the stream finishes.
+/// Some mechanisms need all data at once, such as the RSA and ECDSA mechanisms that don't hash their input.
+/// For those, the stream buffers the data up to a limit, and processes it when the stream finishes.
 pub struct Stream {
     kind: StreamKind,
     state: Box<dyn Multipart>,
@@ -78,7 +78,7 @@ impl Stream {
     /// The errors of [`crate::encrypt`], [`crate::decrypt`], [`crate::sign`] or [`crate::verify`].
     pub fn open(kind: StreamKind, key: &Key, mechanism: &Mechanism) -> Result<Self> {
         let op = Operation::new(key, mechanism, kind.purpose())?;
-        Ok(Self { kind, state: op.family.open(kind, &op)? })
+        Ok(Self { kind, state: op.family.open_stream(kind, &op)? })
     }
 
     /// Processes the next part, and returns the output that is ready. Signatures have no output until the
@@ -175,6 +175,7 @@ impl Multipart for Buffered {
         match kind {
             StreamKind::Encrypt => one_shot::encrypt(key, mechanism, data),
             StreamKind::Decrypt => one_shot::decrypt(key, mechanism, data),
+            // `Stream::finish` rejects a verification, so only `Sign` reaches this arm.
             StreamKind::Sign | StreamKind::Verify => one_shot::sign(key, mechanism, Input::Message(data)),
         }
     }

@@ -1,7 +1,11 @@
 //! Message framing for ML-DSA and SLH-DSA (FIPS 204 section 5, FIPS 205 section 10).
 //!
-//! Both algorithms sign a prefix, followed by the message or its digest. The prefix consists of a domain
-//! separator, the context string and, if a digest is signed, the object identifier of its hash.
+//! Framing means putting a prefix before the message or its digest, and both algorithms sign the result. The
+//! prefix consists of these fields:
+//!
+//! 1. a domain separator byte: 0 if the message follows, or 1 if its digest follows
+//! 2. the length of the context string in one byte, and the context string
+//! 3. for a digest, the DER object identifier of the hash function
 
 use std::borrow::Cow;
 
@@ -21,24 +25,26 @@ use crate::operations::stream::Multipart;
 /// The validated parameters of a signature, which determine how its message is framed.
 pub(crate) struct Framing<'a> {
     context: &'a [u8],
+    /// Whether the signature is randomized (hedged) or deterministic.
     pub(crate) hedge: Hedge,
     pub(crate) form: Form,
 }
 
-/// The form in which the caller passes the message and in which it's signed.
+/// What the caller passes as input, and what is signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
-    /// The message itself is signed.
+    /// The caller passes the message, and the message itself is signed.
     Pure,
     /// The caller passes the message, and the mechanism signs its digest.
-    Hashed(Prehash),
-    /// The caller passes the digest of the message, which is signed.
-    Prehashed(Prehash),
+    HashedByMechanism(Prehash),
+    /// The caller passes the digest of the message, and that digest is signed.
+    HashedByCaller(Prehash),
     /// The caller passes mu, ML-DSA's hash of the public key and the framed message.
     Mu,
 }
 
-/// A hash function whose digests can be signed. The standards exclude hashes with known collisions.
+/// A hash function whose digests can be signed. MD5 and SHA-1 are excluded, because the standards don't allow
+/// hashes with known collisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Prehash {
     Hash(Hash),
@@ -72,7 +78,7 @@ impl<'a> Framing<'a> {
     pub(crate) fn prefix(&self) -> Vec<u8> {
         let (separator, oid) = match self.form {
             Form::Pure | Form::Mu => (0, &[][..]),
-            Form::Hashed(prehash) | Form::Prehashed(prehash) => (1, prehash.oid()),
+            Form::HashedByMechanism(prehash) | Form::HashedByCaller(prehash) => (1, prehash.oid()),
         };
 
         // The cast is lossless, because `new` limits the context to 255 bytes.
@@ -87,8 +93,11 @@ impl<'a> Framing<'a> {
     pub(crate) fn content<'d>(&self, input: Input<'d>) -> Result<Cow<'d, [u8]>> {
         let expected_len = match (self.form, input) {
             (Form::Pure, _) => return Ok(input.bytes().into()),
-            (Form::Hashed(prehash), Input::Message(message)) => return Ok(prehash.digest(message)?.into()),
-            (Form::Hashed(prehash) | Form::Prehashed(prehash), _) => prehash.len(),
+            (Form::HashedByMechanism(prehash), Input::Message(message)) => {
+                return Ok(prehash.digest(message)?.into());
+            }
+            // A multi-part operation hashes the message as it arrives, so both forms can receive a digest.
+            (Form::HashedByMechanism(prehash) | Form::HashedByCaller(prehash), _) => prehash.len(),
             (Form::Mu, _) => MU,
         };
 
@@ -104,14 +113,14 @@ impl<'a> Framing<'a> {
 }
 
 impl Form {
-    /// Returns the form of a mechanism. `hash` is the hash in the parameters, which only the mechanisms for
-    /// precomputed digests take.
+    /// Returns the form of a mechanism. `hash` is the hash that the parameters name. It's required for the
+    /// mechanisms that take a precomputed digest, and rejected for all others.
     fn new(spec: &MechanismSpec, hash: Option<Hash>) -> Result<Self> {
         if matches!(spec.algorithm, Algorithm::MlDsaOfDigest | Algorithm::SlhDsaOfDigest) {
             let hash = hash.ok_or_else(|| invalid_params(spec, "takes CK_HASH_SIGN_ADDITIONAL_CONTEXT"))?;
             let prehash = Prehash::from_hash(hash)
                 .ok_or_else(|| invalid_params(spec, "doesn't sign digests of that hash"))?;
-            return Ok(Self::Prehashed(prehash));
+            return Ok(Self::HashedByCaller(prehash));
         }
 
         if hash.is_some() {
@@ -122,7 +131,7 @@ impl Form {
         }
         Ok(match spec.algorithm {
             Algorithm::HashMlDsa | Algorithm::HashSlhDsa => {
-                Self::Hashed(Prehash::from_mechanism(spec).ok_or(ReturnCode::MECHANISM_INVALID)?)
+                Self::HashedByMechanism(Prehash::from_mechanism(spec).ok_or(ReturnCode::MECHANISM_INVALID)?)
             }
             Algorithm::MlDsaMu => Self::Mu,
             _ => Self::Pure,
@@ -138,12 +147,13 @@ impl Prehash {
         }
     }
 
-    /// Returns the hash that a mechanism such as `CKM_HASH_ML_DSA_SHA256` has in its name.
+    /// Returns the hash that is built into a mechanism such as `CKM_HASH_ML_DSA_SHA256`.
     fn from_mechanism(spec: &MechanismSpec) -> Option<Self> {
         if let Some(hash) = spec.hash {
             return Self::from_hash(hash);
         }
 
+        // The mechanism table can't list SHAKE as a hash, so those mechanisms are matched individually.
         match spec.kind {
             MechanismType::HASH_ML_DSA_SHAKE128 | MechanismType::HASH_SLH_DSA_SHAKE128 => {
                 Some(Self::Shake(Shake::Shake128))

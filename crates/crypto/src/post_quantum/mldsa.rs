@@ -1,8 +1,9 @@
 //! ML-DSA keys and signatures (FIPS 204; PKCS#11 3.2 section 6.67).
 //!
-//! Every signature is computed from mu, a hash of the public key and the framed message, so a multi-part
-//! operation needn't buffer the message. AWS-LC creates only hedged signatures, so the `ml-dsa` crate creates
-//! the deterministic ones.
+//! Every signature is computed from mu, a hash of `MU` bytes over the public key, a prefix (see [`Framing`])
+//! and the message. A multi-part operation can therefore hash each part as it arrives, without buffering.
+//!
+//! AWS-LC creates only hedged (randomized) signatures, so the `ml-dsa` crate creates the deterministic ones.
 
 use std::fmt;
 use std::sync::Arc;
@@ -59,7 +60,7 @@ impl ParameterSet for MlDsaSet {
 #[derive(Clone)]
 pub struct MlDsaPrivate {
     key: Arc<MlDsaKey>,
-    /// The seed xi, or `None` if the key was imported in expanded form only.
+    /// The seed that the key was derived from, or `None` if the key was imported in expanded form only.
     seed: Option<Blob>,
     key_hash: KeyHash,
 }
@@ -85,8 +86,8 @@ impl fmt::Debug for MlDsaPublic {
 
 impl MlDsaPrivate {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
-        let (seed, value) = parameter_set::private_parts(attributes);
-        Self::new(parameter_set::from_attributes(attributes)?, seed, value)
+        let parts = parameter_set::private_parts(attributes);
+        Self::new(parameter_set::from_attributes(attributes)?, parts.seed, parts.expanded)
     }
 
     /// Creates a private key from its seed, its expanded form, or both. If both are given, they must match.
@@ -115,7 +116,7 @@ impl MlDsaPrivate {
         self.key.set()
     }
 
-    /// Returns the seed xi, or `None` if the key was imported in expanded form only.
+    /// Returns the key's seed, or `None` if the key was imported in expanded form only.
     pub(crate) fn seed(&self) -> Option<&Blob> {
         self.seed.as_ref()
     }
@@ -147,7 +148,8 @@ impl MlDsaPrivate {
         }
     }
 
-    /// Creates and encodes a deterministic signature. Only the encoded signature leaves the large stack.
+    /// Creates a deterministic signature on a thread with a large stack. The signature is also encoded there,
+    /// so that its large decoded form never reaches the caller's stack.
     fn sign_on_large_stack<P: MlDsaParams>(&self, mu: &[u8; MU]) -> Result<Blob> {
         with_large_stack(|| {
             let signature = self.sign_deterministic::<P>(mu)?;
@@ -155,7 +157,8 @@ impl MlDsaPrivate {
         })?
     }
 
-    /// Signs with the `ml-dsa` crate, whose key is built from the seed if there is one.
+    /// Signs with the `ml-dsa` crate. The crate's key is rebuilt for each signature, from the seed if there
+    /// is one, and otherwise from the expanded key.
     fn sign_deterministic<P: MlDsaParams>(&self, mu: &[u8; MU]) -> Result<Signature<P>> {
         if let Some(seed) = &self.seed
             && let Ok(seed) = seed.as_slice().try_into()
@@ -166,7 +169,8 @@ impl MlDsaPrivate {
         let expanded = self.key.private()?;
         let expanded =
             expanded.as_slice().try_into().map_err(|_| parameter_set::invalid_private(self.set()))?;
-        // `from_expanded` can panic on an invalid key, but AWS-LC validated this key when it was parsed.
+        // `from_expanded` can panic on an invalid key. That can't happen here, because AWS-LC validated this
+        // key when it was parsed.
         #[expect(deprecated, reason = "PKCS#11 has keys without seeds")]
         let key = ExpandedSigningKey::<P>::from_expanded(expanded);
         Ok(key.sign_mu_deterministic(&(*mu).into()))
@@ -230,7 +234,7 @@ impl AlgorithmFamily for MlDsa {
         })
     }
 
-    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+    fn check_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
         match (kind, op.key) {
             (StreamKind::Sign, Key::MlDsaPrivate(_)) | (StreamKind::Verify, Key::MlDsaPublic(_)) => {
                 Framing::new(op.spec, op.params).map(|_| ())
@@ -239,15 +243,16 @@ impl AlgorithmFamily for MlDsa {
         }
     }
 
-    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
-        self.check(kind, op)?;
+    fn open_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+        self.check_stream(kind, op)?;
         let framing = Framing::new(op.spec, op.params)?;
 
         match framing.form {
             Form::Pure => Ok(Box::new(MuStream::open(op, &framing)?)),
-            Form::Hashed(Prehash::Hash(hash)) => Ok(stream::hashing(op, hash)),
-            Form::Hashed(Prehash::Shake(shake)) => shake_stream(op, shake),
-            Form::Prehashed(_) | Form::Mu => Ok(stream::buffered(kind, op, MU)),
+            Form::HashedByMechanism(Prehash::Hash(hash)) => Ok(stream::hashing(op, hash)),
+            Form::HashedByMechanism(Prehash::Shake(shake)) => shake_stream(op, shake),
+            // The input is a digest or mu itself, and no supported digest is longer than mu.
+            Form::HashedByCaller(_) | Form::Mu => Ok(stream::buffered(kind, op, MU)),
         }
     }
 }

@@ -45,7 +45,8 @@ impl ParameterSet for MlKemSet {
 #[derive(Clone)]
 pub struct MlKemPrivate {
     key: Arc<MlKemKey>,
-    /// The seeds d and z, or `None` if the key was imported in expanded form only.
+    /// The seed that the key was derived from (FIPS 203's d followed by z), or `None` if the key was imported
+    /// in expanded form only.
     seed: Option<Blob>,
 }
 
@@ -69,8 +70,8 @@ impl fmt::Debug for MlKemPublic {
 
 impl MlKemPrivate {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
-        let (seed, value) = parameter_set::private_parts(attributes);
-        Self::new(parameter_set::from_attributes(attributes)?, seed, value)
+        let parts = parameter_set::private_parts(attributes);
+        Self::new(parameter_set::from_attributes(attributes)?, parts.seed, parts.expanded)
     }
 
     /// Creates a private key from its seed, its expanded form, or both. If both are given, they must match.
@@ -98,7 +99,7 @@ impl MlKemPrivate {
         self.key.set()
     }
 
-    /// Returns the seeds d and z, or `None` if the key was imported in expanded form only.
+    /// Returns the key's seed, or `None` if the key was imported in expanded form only.
     pub(crate) fn seed(&self) -> Option<&Blob> {
         self.seed.as_ref()
     }
@@ -146,9 +147,7 @@ impl AlgorithmFamily for MlKem {
     fn encapsulate(&self, op: &Operation<'_>) -> Result<Encapsulated> {
         op.check_no_params()?;
         let Key::MlKemPublic(key) = op.key else { return Err(op.wrong_key()) };
-
-        let (ciphertext, secret) = key.key.encapsulate()?;
-        Ok(Encapsulated { ciphertext, secret })
+        Ok(key.key.encapsulate()?)
     }
 
     fn decapsulate(&self, op: &Operation<'_>, ciphertext: &[u8]) -> Result<Blob> {

@@ -1,5 +1,8 @@
-//! What ML-KEM, ML-DSA and SLH-DSA have in common: numbered parameter sets in `CKA_PARAMETER_SET`, and keys
-//! that are plain byte strings in `CKA_VALUE` and `CKA_SEED` (PKCS#11 3.2 sections 6.67 to 6.69).
+//! Attribute handling that ML-KEM, ML-DSA and SLH-DSA share (PKCS#11 3.2 sections 6.67 to 6.69).
+//!
+//! `CKA_PARAMETER_SET` selects a parameter set by number, and `CKA_VALUE` holds the key as plain bytes. For
+//! an ML-KEM or ML-DSA private key, that value is the expanded key, and `CKA_SEED` may hold the short seed
+//! from which it was derived.
 
 use p256::pkcs8::der::asn1::ObjectIdentifier;
 use strongroom_model::{AttributeType, Attributes, Blob, Error, Result, ReturnCode};
@@ -20,7 +23,8 @@ pub(crate) trait ParameterSet: Copy + PartialEq + 'static {
     /// Returns the set's name in its FIPS standard.
     fn name(self) -> &'static str;
 
-    /// Returns the dotted object identifier of the set's keys, which also identifies its pure signatures.
+    /// Returns the dotted object identifier of the set's keys. For a signature algorithm, the same identifier
+    /// also names its signatures without prehashing.
     fn oid(self) -> &'static str;
 
     /// Looks up a parameter set by its object identifier.
@@ -62,11 +66,11 @@ pub(crate) fn public_value(attributes: &Attributes) -> Result<&[u8]> {
 }
 
 /// Returns `CKA_SEED` and `CKA_VALUE` of a private key. An empty attribute counts as missing, because some
-/// clients always send both.
+/// clients always send both attributes and leave one empty.
 pub(crate) fn private_parts(attributes: &Attributes) -> Parts<'_> {
     let seed = attributes.bytes(AttributeType::SEED).filter(|bytes| !bytes.is_empty());
     let expanded = attributes.bytes(AttributeType::VALUE).filter(|bytes| !bytes.is_empty());
-    (seed, expanded)
+    Parts { seed, expanded }
 }
 
 /// Copies a seed into an array. The caller must wipe the result.
@@ -96,7 +100,8 @@ pub(crate) fn check_matches_seed(set: impl ParameterSet, derived: &[u8], importe
     ))
 }
 
-/// Fails with `SIGNATURE_LEN_RANGE` unless a signature has the `expected` length of its parameter set.
+/// Fails with `SIGNATURE_LEN_RANGE` unless the signature has `expected` bytes. `set` serves only for the
+/// error message.
 pub(crate) fn check_signature_len(set: impl ParameterSet, expected: usize, signature: &[u8]) -> Result<()> {
     if signature.len() == expected {
         return Ok(());

@@ -2,7 +2,10 @@
 //! crate implements it, through `strongroom-slhdsa`.
 //!
 //! Signing is slow. It takes up to several seconds with the parameter sets for small signatures, whose names
-//! end in `s`, and about a tenth of that with the fast sets.
+//! end in `s`. The fast sets, whose names end in `f`, take about a tenth of that time.
+//!
+//! A private key consists of four fields of n bytes each: SK.seed, SK.prf, PK.seed and PK.root. The last two
+//! are the public key, and PK.root is computed from the seeds. The parameter set determines n.
 
 use std::fmt;
 use std::sync::Arc;
@@ -105,8 +108,8 @@ impl SlhDsaPrivate {
         Self::new(parameter_set::from_attributes(attributes)?, value)
     }
 
-    /// Creates a private key from the concatenation of SK.seed, SK.prf, PK.seed and PK.root. Fails unless
-    /// PK.root matches the root that the seeds generate.
+    /// Creates a private key from its four concatenated fields. Fails unless PK.root matches the root that is
+    /// computed from the seeds.
     pub(crate) fn new(set: Set, value: &[u8]) -> Result<Self> {
         let n = set.security_parameter();
         if value.len() != 4 * n {
@@ -204,7 +207,7 @@ impl AlgorithmFamily for SlhDsa {
         })
     }
 
-    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+    fn check_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
         match (kind, op.key) {
             (StreamKind::Sign, Key::SlhDsaPrivate(_)) | (StreamKind::Verify, Key::SlhDsaPublic(_)) => {
                 Framing::new(op.spec, op.params).map(|_| ())
@@ -213,16 +216,17 @@ impl AlgorithmFamily for SlhDsa {
         }
     }
 
-    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
-        self.check(kind, op)?;
+    fn open_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+        self.check_stream(kind, op)?;
         match Framing::new(op.spec, op.params)?.form {
-            Form::Hashed(Prehash::Hash(hash)) => Ok(stream::hashing(op, hash)),
-            Form::Hashed(Prehash::Shake(shake)) => shake_stream(op, shake),
+            Form::HashedByMechanism(Prehash::Hash(hash)) => Ok(stream::hashing(op, hash)),
+            Form::HashedByMechanism(Prehash::Shake(shake)) => shake_stream(op, shake),
             _ => Ok(stream::buffered(kind, op, self.max_buffered_len(op.spec))),
         }
     }
 
-    /// The whole message must be buffered, because signing hashes the message twice.
+    /// Allows buffering the whole message. Signing hashes the message twice, so the message can't be hashed
+    /// as it arrives.
     fn max_buffered_len(&self, _spec: &MechanismSpec) -> usize {
         limits::MAX_DATA
     }

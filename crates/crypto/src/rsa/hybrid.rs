@@ -1,13 +1,13 @@
 //! `CKM_RSA_AES_KEY_WRAP` (PKCS#11 3.2 section 6.1), which can wrap keys that are longer than the RSA
 //! modulus.
 //!
-//! The mechanism generates an ephemeral AES key for each wrapped key. The result is the AES key, encrypted
-//! with RSAES-OAEP, followed by the AES-wrapped key.
+//! The mechanism generates an ephemeral AES key for each key that it wraps. The result has two parts: the AES
+//! key encrypted with RSAES-OAEP, and then the target key wrapped with the AES key.
 
 use strongroom_model::{Blob, MechanismSpec, MechanismType, Params, Result, ReturnCode};
 
 use super::{RsaPrivate, RsaPublic, decrypt, encrypt};
-use crate::operations::family::bad_params;
+use crate::operations::family::{ANY_LEN, bad_params};
 use crate::random;
 use crate::symmetric::hybrid_wrap;
 
@@ -22,14 +22,18 @@ pub(super) fn wrap(key: &RsaPublic, params: &Params, plain: &[u8]) -> Result<Blo
 
 pub(super) fn unwrap(key: &RsaPrivate, params: &Params, wrapped: &[u8]) -> Result<Blob> {
     let (aes_key_len, oaep_params) = parse_params(params)?;
-    let (encrypted_aes_key, aes_wrapped) = hybrid_wrap::split(wrapped, &[key.public().len()])?;
+    let (encrypted_aes_key, aes_wrapped) = hybrid_wrap::split(wrapped, &[key.public().modulus_len()])?;
 
     // Failures of OAEP and of AES key wrap return the same error, so a caller can't tell which step failed.
-    let aes_key = decrypt(key, oaep_spec()?, &oaep_params, encrypted_aes_key, &[]).map_err(|error| {
-        if error.code == ReturnCode::ENCRYPTED_DATA_INVALID { hybrid_wrap::invalid() } else { error }
+    let aes_key = decrypt(key, oaep_spec()?, &oaep_params, encrypted_aes_key, ANY_LEN).map_err(|error| {
+        if error.code == ReturnCode::ENCRYPTED_DATA_INVALID {
+            hybrid_wrap::invalid_wrapped_key()
+        } else {
+            error
+        }
     })?;
     if aes_key.len() != aes_key_len {
-        return Err(hybrid_wrap::invalid());
+        return Err(hybrid_wrap::invalid_wrapped_key());
     }
 
     hybrid_wrap::unwrap(&aes_key, aes_wrapped)

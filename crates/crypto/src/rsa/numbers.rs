@@ -13,23 +13,24 @@ use crate::ffi::rsa::PrivateNumbers;
 pub(super) const MAX_EXPONENT_BITS: u32 = 33;
 /// The public exponents to try for a private key that is imported without `CKA_PUBLIC_EXPONENT`.
 const COMMON_EXPONENTS: [u64; 5] = [65_537, 3, 17, 257, 5];
-/// The bases to try in [`recover_primes`]. Each base fails with a probability of at most 1/2.
+/// The bases to try in [`recover_primes`]. Each base fails to reveal the primes with a probability of at most
+/// 1/2.
 const BASES: [u64; 40] = [
     2, 3, 5, 7, 11, 13, 17, 19, 23, 29, 31, 37, 41, 43, 47, 53, 59, 61, 67, 71, 73, 79, 83, 89, 97, 101, 103,
     107, 109, 113, 127, 131, 137, 139, 149, 151, 157, 163, 167, 173,
 ];
 
 /// Parses the components of a private key, and computes those that are missing. This function checks only
-/// their ranges. AWS-LC checks that they're consistent when it creates the key.
+/// the range of each component. AWS-LC checks their consistency later, when it creates the key.
 pub(crate) fn complete(attributes: &Attributes) -> Result<PrivateNumbers> {
-    let n = required(attributes, AttributeType::MODULUS)?;
+    let n = parse_required(attributes, AttributeType::MODULUS)?;
     check_modulus(&n, min_rsa_bits())?;
-    let d = required(attributes, AttributeType::PRIVATE_EXPONENT)?;
+    let d = parse_required(attributes, AttributeType::PRIVATE_EXPONENT)?;
     if d >= n {
         return Err(inconsistent());
     }
 
-    let e = match optional(attributes, AttributeType::PUBLIC_EXPONENT)? {
+    let e = match parse_optional(attributes, AttributeType::PUBLIC_EXPONENT)? {
         Some(e) => e,
         None => guess_public_exponent(&n, &d)?,
     };
@@ -39,7 +40,8 @@ pub(crate) fn complete(attributes: &Attributes) -> Result<PrivateNumbers> {
 
     let dp = crt_component(attributes, AttributeType::EXPONENT_1, &n, &|| d.modulo(&p.sub_u64(1)?))?;
     let dq = crt_component(attributes, AttributeType::EXPONENT_2, &n, &|| d.modulo(&q.sub_u64(1)?))?;
-    // By Fermat's little theorem, the inverse of q is q^(p-2) mod p, which can be computed in constant time.
+    // The inverse of q is computed as q^(p-2) mod p (Fermat's little theorem), because that exponentiation
+    // takes constant time.
     let qinv = crt_component(attributes, AttributeType::COEFFICIENT, &n, &|| {
         q.modulo(&p)?.mod_exp(&p.sub_u64(2)?, &p)
     })?;
@@ -49,8 +51,8 @@ pub(crate) fn complete(attributes: &Attributes) -> Result<PrivateNumbers> {
 
 /// Returns the primes p and q, and computes whichever of the two the attributes don't contain.
 fn complete_primes(attributes: &Attributes, n: &Number, e: &Number, d: &Number) -> Result<(Number, Number)> {
-    let p = optional(attributes, AttributeType::PRIME_1)?;
-    let q = optional(attributes, AttributeType::PRIME_2)?;
+    let p = parse_optional(attributes, AttributeType::PRIME_1)?;
+    let q = parse_optional(attributes, AttributeType::PRIME_2)?;
     let (p, q) = match (p, q) {
         (Some(p), Some(q)) => (p, q),
         (Some(p), None) => {
@@ -61,7 +63,8 @@ fn complete_primes(attributes: &Attributes, n: &Number, e: &Number, d: &Number) 
         (None, None) => recover_primes(n, e, d).map_err(|_| inconsistent())?.ok_or_else(inconsistent)?,
     };
 
-    // The upper bound ensures that computing with the primes takes bounded time.
+    // Numbers that can't be factors of n are rejected before the CRT components are computed from them.
+    // Without the upper bound, an oversized number could make that computation slow.
     if p >= *n || q >= *n || !p.is_odd() || !q.is_odd() || p.is_one() || q.is_one() {
         return Err(inconsistent());
     }
@@ -75,7 +78,7 @@ fn crt_component(
     n: &Number,
     compute: &dyn Fn() -> std::result::Result<Number, AwsLcError>,
 ) -> Result<Number> {
-    match optional(attributes, attribute)? {
+    match parse_optional(attributes, attribute)? {
         Some(number) if number >= *n => Err(inconsistent()),
         Some(number) => Ok(number),
         None => compute().map_err(|_| inconsistent()),
@@ -112,21 +115,22 @@ fn check_exponent(e: &Number) -> Result<()> {
 }
 
 /// Parses a component, and fails with `TEMPLATE_INCOMPLETE` if it's missing.
-pub(crate) fn required(attributes: &Attributes, attribute: AttributeType) -> Result<Number> {
-    optional(attributes, attribute)?
+pub(crate) fn parse_required(attributes: &Attributes, attribute: AttributeType) -> Result<Number> {
+    parse_optional(attributes, attribute)?
         .ok_or_else(|| Error::new(ReturnCode::TEMPLATE_INCOMPLETE, format!("an RSA key needs {attribute}")))
 }
 
+/// Returns the error for components that don't form a valid key.
 pub(crate) fn inconsistent() -> Error {
     Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, "the components don't form a valid RSA key")
 }
 
 /// Parses a component that may be missing. An empty attribute counts as missing, because some clients send
 /// all eight attributes and leave the unknown ones empty.
-fn optional(attributes: &Attributes, attribute: AttributeType) -> Result<Option<Number>> {
+fn parse_optional(attributes: &Attributes, attribute: AttributeType) -> Result<Option<Number>> {
     let Some(bytes) = attributes.bytes(attribute).filter(|bytes| !bytes.is_empty()) else { return Ok(None) };
 
-    // An oversized number is rejected before any computation can spend time on it.
+    // The limit leaves space for leading zeros, but rejects a huge number before any time is spent on it.
     if bytes.len() > 2 * (MAX_BITS / 8) as usize {
         return Err(Error::new(
             ReturnCode::ATTRIBUTE_VALUE_INVALID,
@@ -188,8 +192,9 @@ fn recover_primes(
         return Ok(None);
     }
 
-    // Squaring base^r at most t times leads to 1. If the last value before 1 isn't -1, that value is a
-    // nontrivial square root of 1, and the value minus 1 shares a prime with n.
+    // For a valid key, squaring base^r at most t times yields 1. If the last value before 1 isn't -1, that
+    // value is a nontrivial square root of 1, and gcd(root - 1, n) is one of the primes. Otherwise this base
+    // reveals nothing, and the next base is tried.
     for base in BASES {
         let mut root = Number::from_u64(base)?.mod_exp(&r, n)?;
         for _ in 0..t {

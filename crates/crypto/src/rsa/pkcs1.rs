@@ -1,4 +1,11 @@
-//! PKCS #1 v1.5 padding (RFC 8017 sections 7.2 and 9.2).
+//! PKCS #1 v1.5 padding (RFC 8017 sections 7.2 and 9.2). A padded block is as long as the modulus:
+//!
+//! ```text
+//! type 1, for signatures:  00 01 <bytes of FF>          00 <data>
+//! type 2, for encryption:  00 02 <random nonzero bytes> 00 <message>
+//! ```
+//!
+//! The zero byte that ends the padding is called the separator.
 
 use strongroom_model::Hash;
 use strongroom_model::algorithm_sizes::PKCS1_OVERHEAD;
@@ -28,7 +35,7 @@ fn der_element(tag: u8, content: &[u8]) -> Vec<u8> {
 
 /// Pads `data` to a signature block of `len` bytes: `00 01 FF ... FF 00`, followed by the data. The caller
 /// must have checked that the padding fits.
-pub(super) fn block_type_1(data: &[u8], len: usize) -> Vec<u8> {
+pub(super) fn pad_type_1(data: &[u8], len: usize) -> Vec<u8> {
     let mut block = vec![0xff; len];
     block[0] = 0;
     block[1] = 1;
@@ -54,12 +61,11 @@ pub(super) fn unpad_type_1(block: &[u8]) -> Option<&[u8]> {
 /// Removes the padding of a decrypted block, with implicit rejection (draft-irtf-cfrg-rsa-guidance section
 /// 7). Leaves the message at the end of `block`, and returns its length.
 ///
-/// If the padding is invalid, the message is replaced by a substitute with pseudorandom content and length,
-/// which is always the same for the same key and ciphertext. `rejection_key` is the SHA-256 of the private
-/// exponent.
+/// If the padding is invalid, the message is replaced by a substitute with pseudorandom content and length.
+/// The substitute depends only on the ciphertext and on `rejection_key`, the SHA-256 of the private exponent.
 ///
-/// If `lengths` isn't empty, a message of any other length counts as invalid padding, and the substitute has
-/// one of those lengths. All of them must fit into the block.
+/// If `allowed_lens` isn't empty, a message of any other length counts as invalid padding, and the substitute
+/// has one of the allowed lengths. Every allowed length must fit into the block.
 ///
 /// Timing and memory accesses depend only on the length of the result, and not on the validity of the
 /// padding.
@@ -67,17 +73,18 @@ pub(super) fn unpad_type_2(
     block: &mut [u8],
     ciphertext: &[u8],
     rejection_key: &[u8],
-    lengths: &[u32],
+    allowed_lens: &[u32],
 ) -> usize {
     let (substitute, mut substitute_len) = substitute_message(ciphertext, rejection_key, block.len());
     let (mut is_valid, real_len) = message_len(block);
 
-    if !lengths.is_empty() {
-        // The loop visits every entry, because indexing `lengths` with a secret value would leak that value.
-        let picked_index = substitute_len % lengths.len() as u32;
+    if !allowed_lens.is_empty() {
+        // The substitute takes the allowed length at a pseudorandom index. That index is secret, and a direct
+        // lookup could leak it through the cache, so the loop visits every entry.
+        let picked_index = substitute_len % allowed_lens.len() as u32;
         let mut picked_len = 0;
         let mut has_allowed_len = Choice::from(0);
-        for (index, len) in (0u32..).zip(lengths) {
+        for (index, len) in (0u32..).zip(allowed_lens) {
             has_allowed_len |= real_len.ct_eq(len);
             picked_len.conditional_assign(len, index.ct_eq(&picked_index));
         }
@@ -104,7 +111,8 @@ fn message_len(block: &[u8]) -> (Choice, u32) {
         has_separator |= is_first_zero;
     }
 
-    // The padding starts at index 2, so its first `MIN_PADDING_LEN` bytes end at index `MIN_PADDING_LEN + 1`.
+    // The padding starts at index 2. It thus has at least `MIN_PADDING_LEN` bytes if the separator's index is
+    // above `MIN_PADDING_LEN + 1`.
     is_valid &= has_separator & separator_index.ct_gt(&(MIN_PADDING_LEN + 1));
     (is_valid, block.len() as u32 - 1 - separator_index)
 }
@@ -119,8 +127,8 @@ fn substitute_message(
     let key = Zeroizing::new(mac::hmac(Hash::Sha256, rejection_key, &[ciphertext]));
     let candidates = irprf(&key, b"length", 256);
 
-    // The length is the last of the 16-bit candidates that fits, after masking it to the bit length of
-    // `max_len`.
+    // `candidates` holds 128 lengths of 16 bits each. Each is masked to the bit length of `max_len`, and the
+    // last one that doesn't exceed `max_len` wins. The loop never exits early, so it takes constant time.
     let max_len = (block_len - PKCS1_OVERHEAD) as u32;
     let mask = (max_len + 1).next_power_of_two() - 1;
     let mut len = 0;
@@ -135,8 +143,8 @@ fn substitute_message(
 /// Returns `len` pseudorandom bytes for a label. This is the function IRPRF of draft-irtf-cfrg-rsa-guidance.
 fn irprf(key: &[u8], label: &[u8], len: usize) -> Zeroizing<Vec<u8>> {
     let bits = (len as u16 * 8).to_be_bytes();
-    // The capacity includes the surplus of the last block, because a reallocation would leave an unwiped
-    // copy.
+    // The last HMAC block can extend beyond `len`. The capacity allows for that, because a reallocation would
+    // leave an unwiped copy of the output.
     let mut output = Zeroizing::new(Vec::with_capacity(len + Hash::Sha256.len()));
 
     let mut counter = 0u16;
@@ -157,12 +165,12 @@ mod tests {
     #[test]
     fn signed_blocks_give_back_what_they_pad() {
         for data in [&b""[..], b"a", b"\x00\xff\x00", &[7; 53]] {
-            assert_eq!(unpad_type_1(&block_type_1(data, 64)), Some(data));
+            assert_eq!(unpad_type_1(&pad_type_1(data, 64)), Some(data));
         }
         for bad in [&[0, 1][..], &[0, 1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0, 9], &[0xff; 64], &[]] {
             assert_eq!(unpad_type_1(bad), None);
         }
-        let mut other = block_type_1(b"a", 64);
+        let mut other = pad_type_1(b"a", 64);
         other[1] = 2;
         assert_eq!(unpad_type_1(&other), None);
         other[1] = 1;

@@ -1,9 +1,10 @@
-//! A pool of RSA keys that a daemon for tests generates in the background, before clients request them. The
-//! keys exist only in this process's memory, and each key is handed out once.
+//! A pool of RSA keys that are generated in the background, before clients request them. Only daemons that
+//! serve tests enable the pool. The keys exist only in this process's memory, and each is handed out once.
 //!
-//! The workers run at idle priority, but that alone doesn't keep them from slowing other programs down: Linux
-//! compares priorities only within a session or a container, and a starved thread delays the exit of its
-//! process. The workers therefore also watch the system's load, and pause while the machine is busy.
+//! Worker threads generate the keys at idle priority, but that alone doesn't keep them from slowing other
+//! programs down. Linux compares priorities only within a process session or a container, and a starved
+//! thread delays the exit of its process. The workers therefore also watch the system's load, and sleep while
+//! the machine is busy.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -20,13 +21,14 @@ use crate::ffi::prime::{are_prime_searches_stopped, stop_searches};
 const MAX_KEYS: usize = 8;
 /// The maximum number of combinations of size and exponent for which keys are prepared.
 const MAX_SPECS: usize = 4;
-/// The maximum size of a prepared key in bits. With larger keys, a worker would check the load too rarely.
-const MAX_BITS: u32 = 4096;
+/// The maximum size of a prepared key in bits. A worker checks the load only between Miller-Rabin rounds, and
+/// with larger keys those checks would be too rare.
+const MAX_PREPARED_BITS: u32 = 4096;
 const MAX_WORKERS: usize = 4;
 
-/// The first delay before a worker on a busy machine checks the load again.
+/// The minimum delay before a worker on a busy machine checks the load again.
 const MIN_BUSY_DELAY: Duration = Duration::from_millis(1);
-/// The longest delay before a worker on a busy machine checks the load again.
+/// The maximum delay before a worker on a busy machine checks the load again.
 const MAX_BUSY_DELAY: Duration = Duration::from_millis(32);
 /// How long a worker waits on a busy machine before it exits. The next request for a key starts a new worker.
 const BUSY_TIMEOUT: Duration = Duration::from_millis(200);
@@ -34,11 +36,12 @@ const BUSY_TIMEOUT: Duration = Duration::from_millis(200);
 /// The process's pool, or `None` if preparing keys isn't enabled.
 static POOL: Mutex<Option<Pool<RsaPrivate>>> = Mutex::new(None);
 
-/// The prepared keys, and the state from which workers choose the next key to generate.
+/// The prepared keys, and the state from which workers choose the next key to generate. `K` is the key type,
+/// which tests replace with a placeholder.
 struct Pool<K> {
-    /// One queue for each kind of key, ordered from least to most recently requested.
+    /// One queue for each [`KeySpec`], ordered from least to most recently requested.
     queues: Vec<Queue<K>>,
-    /// The kind of key that each running worker is generating.
+    /// The running jobs, one for each worker. A job is the generation of one key with this spec.
     in_progress: Vec<KeySpec>,
 }
 
@@ -51,8 +54,8 @@ struct Queue<K> {
     capacity: usize,
 }
 
-/// Enables [`prepare_keys_like`] for this process, and replaces AWS-LC's RSA key generator by a parallel
-/// search. Only daemons for tests call this function.
+/// Enables [`prepare_keys_like`] for this process, and replaces AWS-LC's RSA key generator with a faster
+/// parallel search. The side channels of that search haven't been measured, so call this only for tests.
 pub fn enable_prepared_keys() {
     pool().get_or_insert_with(Pool::new);
 }
@@ -61,18 +64,19 @@ pub fn enable_prepared_keys() {
 /// Does nothing unless `key` is an RSA private key and [`enable_prepared_keys`] was called.
 pub fn prepare_keys_like(key: &Key) {
     let Key::RsaPrivate(key) = key else { return };
-    let workers = max_workers(Load::now(), cores::available());
+    let max_workers = max_workers(Load::now(), cores::available());
 
     let mut pool = pool();
     let Some(pool) = pool.as_mut() else { return };
     pool.record_request(KeySpec::new(key.bits(), &key.public.exponent));
 
-    while pool.in_progress.len() < workers
+    while pool.in_progress.len() < max_workers
         && let Some(spec) = pool.start_job()
     {
         let worker = thread::Builder::new().name("prepared keys".to_owned()).spawn(move || run_worker(spec));
         if worker.is_err() {
-            pool.finish(spec, None);
+            // Prepared keys are only an optimization, so the job is abandoned without an error.
+            pool.finish_job(spec, None);
             return;
         }
     }
@@ -107,7 +111,7 @@ impl<K> Pool<K> {
     /// Marks the queue for `spec` as the most recently requested, and doubles its capacity. If there are too
     /// many queues, evicts the least recently requested one.
     fn record_request(&mut self, spec: KeySpec) {
-        if spec.bits > MAX_BITS {
+        if spec.bits > MAX_PREPARED_BITS {
             return;
         }
 
@@ -121,7 +125,7 @@ impl<K> Pool<K> {
     }
 
     /// Assigns a worker to the shortest queue that is below its capacity, preferring recently requested
-    /// queues. Returns the kind of key to generate, or `None` if all queues are full.
+    /// queues. Returns the spec of the key to generate, or `None` if all queues are full.
     fn start_job(&mut self) -> Option<KeySpec> {
         let unfilled = self.queues.iter().rev().filter(|queue| self.expected_len(queue) < queue.capacity);
         let spec = unfilled.min_by_key(|queue| self.expected_len(queue))?.spec;
@@ -135,8 +139,9 @@ impl<K> Pool<K> {
         queue.keys.len() + self.in_progress.iter().filter(|spec| **spec == queue.spec).count()
     }
 
-    /// Completes a job, and stores its key unless the job failed or its queue was evicted in the meantime.
-    fn finish(&mut self, spec: KeySpec, key: Option<K>) {
+    /// Completes a job. `key` is `None` if the job has failed. The key is dropped if its queue was evicted in
+    /// the meantime.
+    fn finish_job(&mut self, spec: KeySpec, key: Option<K>) {
         if let Some(job) = self.in_progress.iter().position(|other| *other == spec) {
             self.in_progress.swap_remove(job);
         }
@@ -152,8 +157,9 @@ fn pool() -> MutexGuard<'static, Option<Pool<RsaPrivate>>> {
 
 /// Returns how many threads may prepare keys. One core always stays free.
 ///
-/// No worker runs if the load is unknown, or if a CPU quota makes fewer cores `available` than the machine
-/// has. Under a quota, even work on an idle core uses up CPU time that calls need.
+/// No worker runs if the load is unknown. None runs under a CPU quota either, which shows as fewer
+/// `available` cores than the machine has. Even on an idle core, a worker would use up the quota that the
+/// clients' requests need.
 fn max_workers(load: Option<Load>, available: usize) -> usize {
     match load {
         Some(load) if load.cores <= available => MAX_WORKERS.min(load.cores - 1),
@@ -163,6 +169,7 @@ fn max_workers(load: Option<Load>, available: usize) -> usize {
 
 /// Generates keys, starting with one for `spec`, until all queues are full or a search fails.
 fn run_worker(mut spec: KeySpec) {
+    // If the priority can't be lowered, the first search is canceled at once, and the worker exits.
     let has_idle_priority = cores::set_idle_priority();
     loop {
         let key = prime_search::on_this_thread(spec, || has_idle_priority && wait_until_idle()).ok();
@@ -170,7 +177,7 @@ fn run_worker(mut spec: KeySpec) {
 
         let mut pool = pool();
         let Some(pool) = pool.as_mut() else { return };
-        pool.finish(spec, key);
+        pool.finish_job(spec, key);
         if has_failed {
             return;
         }
@@ -188,7 +195,7 @@ fn wait_until_idle() -> bool {
         if are_prime_searches_stopped() || start.elapsed() > BUSY_TIMEOUT {
             return false;
         }
-        // Sleeping for the elapsed time doubles the total wait in each round.
+        // The delay equals the time waited so far, which results in exponential backoff up to the maximum.
         thread::sleep(start.elapsed().clamp(MIN_BUSY_DELAY, MAX_BUSY_DELAY));
     }
     true
@@ -205,7 +212,7 @@ mod tests {
         }
         let jobs: Vec<_> = std::iter::from_fn(|| pool.start_job()).collect();
         for spec in &jobs {
-            pool.finish(*spec, Some(()));
+            pool.finish_job(*spec, Some(()));
         }
         assert_eq!(pool.in_progress, []);
         jobs.iter().map(|spec| spec.bits).collect()

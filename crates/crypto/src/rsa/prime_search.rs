@@ -1,5 +1,5 @@
 //! Strongroom's own RSA key generator, which searches for primes on several threads (FIPS 186-5 appendix
-//! A.1.3). It serves daemons for tests, and key sizes that AWS-LC's generator doesn't support.
+//! A.1.3). It's used in daemons that serve tests, and for key sizes that AWS-LC's generator doesn't support.
 //!
 //! AWS-LC draws and tests the candidates. Candidates are independent of each other, so the threads search
 //! separately, and the first two primes that they find become the key.
@@ -15,16 +15,18 @@ use super::RsaPrivate;
 use crate::ffi::AwsLcError;
 use crate::ffi::bignum::Number;
 use crate::ffi::dh::random_in_range;
-use crate::ffi::prime::{self, PrimeSpec};
+use crate::ffi::prime::{self, PrimeSpec, always_proceed};
 use crate::ffi::rsa::PrivateNumbers;
 
-/// The two primes must differ within this many leading bits.
+/// The two primes must differ somewhere in this many leading bits, because close primes make the modulus
+/// easy to factor.
 const PRIME_DISTANCE_BITS: u32 = 100;
-/// The maximum number of threads for one key. More threads gain nothing, because confirming a prime takes one
-/// thread however many are searching.
+/// The maximum number of threads for one key. More threads gain nothing, because the time is then dominated
+/// by the final primality test, which runs on a single thread.
 const MAX_THREADS: usize = 16;
 
-/// The number of threads in this process that are searching on behalf of a waiting caller.
+/// The number of threads in this process that are searching on behalf of a waiting caller. Background
+/// searches for prepared keys don't count.
 static FOREGROUND_THREADS: AtomicUsize = AtomicUsize::new(0);
 
 /// The modulus size and the public exponent of a key to generate.
@@ -38,6 +40,7 @@ pub(super) struct KeySpec {
 struct Search {
     spec: KeySpec,
     e: Number,
+    /// The two primes of the key. Any thread can fill a slot, and the second slot is filled last.
     primes: [OnceLock<Number>; 2],
 }
 
@@ -51,7 +54,7 @@ impl KeySpec {
     }
 }
 
-/// Generates a key for a waiting caller. The calling thread searches, and whenever it finds an idle core, it
+/// Generates a key for a waiting caller. The calling thread searches. Whenever it notices an idle core, it
 /// starts another thread that joins the search.
 pub(super) fn on_idle_cores(spec: KeySpec) -> Result<RsaPrivate> {
     let search = Search::new(spec)?;
@@ -60,13 +63,14 @@ pub(super) fn on_idle_cores(spec: KeySpec) -> Result<RsaPrivate> {
     thread::scope(|scope| {
         let search = &search;
         let mut threads = 1;
+        // The callback never cancels the search. It's used because it runs regularly, and can add threads.
         search.run(|| {
             if threads < MAX_THREADS && has_idle_core() {
                 threads += 1;
                 let guard = ForegroundThread::new();
-                // If the thread can't be started, the search only takes longer.
+                // A failure to start the thread is ignored, because the search then merely takes longer.
                 let _ = thread::Builder::new().name("primes".to_owned()).spawn_scoped(scope, move || {
-                    search.run(|| true);
+                    search.run(always_proceed);
                     drop(guard);
                 });
             }
@@ -100,12 +104,13 @@ impl Search {
         Ok(Self { spec, e: Number::from_u64(spec.exponent)?, primes: Default::default() })
     }
 
-    /// Searches until both primes are found, or until the search fails or is canceled. [`Self::into_key`]
-    /// reports the failure, because a prime is missing then.
+    /// Searches until both primes are found, or until the search fails or `proceed` cancels it. A failure
+    /// leaves a prime missing, which [`Self::into_key`] reports.
     fn run(&self, mut proceed: impl FnMut() -> bool) {
         let [first, second] = &self.primes;
         let spec = PrimeSpec { bits: self.spec.bits / 2, ..PrimeSpec::default() };
 
+        // Once both slots are filled, the callback cancels the current search, and its error ends the loop.
         while let Ok(prime) = prime::search(spec, &mut || second.get().is_none() && proceed()) {
             if self.is_usable(&prime) {
                 // If other threads have filled both slots, the surplus prime is dropped, which wipes it.
@@ -114,8 +119,7 @@ impl Search {
         }
     }
 
-    /// Returns whether `prime - 1` is coprime to the public exponent, which the private exponent needs to
-    /// exist.
+    /// Returns whether `prime - 1` is coprime to the public exponent. Otherwise no private exponent exists.
     fn is_usable(&self, prime: &Number) -> bool {
         prime.sub_u64(1).and_then(|totient| totient.gcd(&self.e)).is_ok_and(|gcd| gcd.is_one())
     }
@@ -155,8 +159,8 @@ fn compute_components(p: Number, q: Number, e: Number) -> std::result::Result<Pr
         return Err(AwsLcError);
     }
 
-    // Reducing d would need a division, which isn't constant-time, whereas these inversions are. The inverse
-    // of q is q^(p-2) mod p, by Fermat's little theorem.
+    // dp and dq are usually computed by reducing d, but that needs a division, which isn't constant-time.
+    // These inversions are. qinv is computed as q^(p-2) mod p (Fermat's little theorem).
     let dp = e.mod_inverse(&p_minus_1)?;
     let dq = e.mod_inverse(&q_minus_1)?;
     let qinv = q.mod_exp(&p.sub_u64(2)?, &p)?;
@@ -166,13 +170,17 @@ fn compute_components(p: Number, q: Number, e: Number) -> std::result::Result<Pr
 
 /// Computes the least common multiple of two secret numbers as `a * b / gcd(a, b)`.
 ///
-/// AWS-LC exports no constant-time division, so the quotient is blinded with a random number of twice its
-/// size. Only the divisor can leak, and for p - 1 and q - 1, the divisor is a small factor of the public n -
-/// 1.
+/// AWS-LC exports no constant-time division, so the quotient is blinded: the function computes
+/// `(a * b + blinding * gcd) / gcd - blinding`, with a random `blinding` of twice the quotient's size.
+///
+/// The timing of the division can then leak only the gcd. That is harmless for p - 1 and q - 1, whose gcd is
+/// a small factor of the public number n - 1.
 fn least_common_multiple(a: &Number, b: &Number) -> std::result::Result<Number, AwsLcError> {
     let product = a.mul(b)?;
     let gcd = a.gcd(b)?;
 
+    // The limit has `a.bits() / 2` bytes, so it's four times as long as `a`, and twice as long as the
+    // product.
     let limit = Number::from_bytes(&vec![u8::MAX; a.bits() as usize / 2])?;
     let blinding = random_in_range(0, &limit)?;
     product.add(&blinding.mul(&gcd)?)?.div(&gcd)?.sub(&blinding)

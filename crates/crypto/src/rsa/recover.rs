@@ -6,7 +6,8 @@ use strongroom_model::{Algorithm, Blob, Error, MechanismSpec, Params, Result, Re
 use super::{RsaPublic, pkcs1};
 use crate::operations::family::check_no_params;
 
-/// Returns the data that a signature contains. For raw RSA, the data is a number as long as the modulus.
+/// Returns the data that a signature contains. For raw RSA, the result is as long as the modulus, including
+/// any leading zeros.
 ///
 /// # Errors
 /// `SIGNATURE_LEN_RANGE`, `SIGNATURE_INVALID` or `MECHANISM_PARAM_INVALID`.
@@ -19,9 +20,9 @@ pub(super) fn recover(
     check_no_params(params)?;
     key.check_signature_len(signature)?;
 
-    // The public-key operation fails for a number that isn't less than the modulus, which is an invalid
-    // signature.
-    let block = key.key.public(signature).map_err(|_| ReturnCode::SIGNATURE_INVALID)?;
+    // The public-key operation fails if the signature isn't less than the modulus, so its error is reported
+    // as an invalid signature.
+    let block = key.key.public_operation(signature).map_err(|_| ReturnCode::SIGNATURE_INVALID)?;
     match spec.algorithm {
         Algorithm::RsaX509 => Ok(Blob::from(&block[..])),
         Algorithm::RsaPkcs => match pkcs1::unpad_type_1(&block) {

@@ -15,6 +15,7 @@ pub(crate) fn sign(
     params: &Params,
     input: Input<'_>,
 ) -> Result<Blob> {
+    // The AWS-LC key in `public.key` also holds the private components, so it can sign.
     let public = key.public();
     match spec.algorithm {
         Algorithm::RsaPkcs => Ok(public.key.sign_pkcs1(&pkcs1_payload(public, spec, params, input)?)?),
@@ -24,7 +25,7 @@ pub(crate) fn sign(
             Ok(public.key.sign_pss(&digest, pss.hash, pss.mgf, pss.salt_len)?)
         }
         Algorithm::RsaX931 => x931::sign(key, spec, params, input),
-        Algorithm::RsaX509 => key.private(&raw_block(public, params, input)?),
+        Algorithm::RsaX509 => key.private_operation(&raw_block(public, params, input)?),
         _ => Err(Error::new(ReturnCode::MECHANISM_INVALID, format!("{} doesn't sign with RSA", spec.name))),
     }
 }
@@ -40,7 +41,8 @@ pub(crate) fn verify(
 
     let is_valid = match spec.algorithm {
         Algorithm::RsaPkcs => {
-            let block = pkcs1::block_type_1(&pkcs1_payload(key, spec, params, input)?, key.len());
+            // Rebuilding the padded block and comparing it avoids parsing the signature's content.
+            let block = pkcs1::pad_type_1(&pkcs1_payload(key, spec, params, input)?, key.modulus_len());
             key.is_signature_of_block(signature, &block)
         }
         Algorithm::RsaPss => {
@@ -64,7 +66,7 @@ pub(crate) fn verify(
 pub(crate) fn check_signing(key: &RsaPublic, spec: &MechanismSpec, params: &Params) -> Result<()> {
     match spec.algorithm {
         Algorithm::RsaPss => Pss::new(key, spec, params).map(|_| ()),
-        Algorithm::RsaX931 => x931::check(key, params),
+        Algorithm::RsaX931 => x931::check_key_and_params(key, params),
         _ => check_no_params(params),
     }
 }
@@ -83,7 +85,7 @@ fn pkcs1_payload<'a>(
         None => Cow::from(input.bytes()),
     };
 
-    let max_len = key.len() - PKCS1_OVERHEAD;
+    let max_len = key.modulus_len() - PKCS1_OVERHEAD;
     if payload.len() > max_len {
         return Err(Error::new(
             ReturnCode::DATA_LEN_RANGE,

@@ -11,7 +11,8 @@ use crate::ffi::bignum::Number;
 use crate::operations::family::check_no_params;
 use crate::operations::one_shot::Input;
 
-/// The last byte of every signed block. Its low four bits distinguish the block from n minus the block.
+/// The last byte of every signed block. The block is even and n is odd, so n minus the block never ends in
+/// the same four bits.
 const TRAILER_END: u8 = 0xcc;
 /// The minimum length of a block's header in bytes.
 const MIN_HEADER_LEN: usize = 2;
@@ -25,13 +26,13 @@ pub(super) fn sign(
     let public = key.public();
     let block = encode_block(public, spec, params, input)?;
 
-    let s = Number::from_bytes(&key.private(&block)?)?;
+    let s = Number::from_bytes(&key.private_operation(&block)?)?;
     let complement = Number::from_bytes(public.modulus())?.sub(&s)?;
-    Ok(s.min(complement).to_padded(public.len())?)
+    Ok(s.min(complement).to_padded(public.modulus_len())?)
 }
 
-/// Returns whether a signature is valid. The larger of s and n - s is rejected, because no signer produces
-/// it.
+/// Returns whether a signature is valid. Of the two candidates s and n - s, the larger is rejected, because
+/// a signer always chooses the smaller.
 pub(super) fn verify(
     key: &RsaPublic,
     spec: &MechanismSpec,
@@ -47,17 +48,18 @@ pub(super) fn verify(
         return Ok(false);
     }
 
-    let Ok(recovered) = key.key.public(signature) else { return Ok(false) };
+    // The low four bits show whether the operation has recovered the block itself, or n minus the block.
+    let Ok(recovered) = key.key.public_operation(signature) else { return Ok(false) };
     if recovered.last().is_some_and(|last| last & 0x0f == TRAILER_END & 0x0f) {
         return Ok(recovered[..] == expected[..]);
     }
 
     let complement = n.sub(&Number::from_bytes(&recovered)?)?;
-    Ok(complement.to_padded(key.len())?[..] == expected[..])
+    Ok(complement.to_padded(key.modulus_len())?[..] == expected[..])
 }
 
 /// Checks that there are no parameters, and that X9.31 allows the size of the key's modulus.
-pub(super) fn check(key: &RsaPublic, params: &Params) -> Result<()> {
+pub(super) fn check_key_and_params(key: &RsaPublic, params: &Params) -> Result<()> {
     check_no_params(params)?;
     if key.bits().is_multiple_of(X931_STEP) {
         return Ok(());
@@ -69,16 +71,17 @@ pub(super) fn check(key: &RsaPublic, params: &Params) -> Result<()> {
     ))
 }
 
-/// Builds the block to sign: the header `6B BB ... BB BA`, the digest, and a trailer of the hash's identifier
-/// and `CC`. With a mechanism that has no hash, the application passes the digest with the trailer.
+/// Builds the block to sign: the header `6B BB ... BB BA`, the digest, the hash's identifier, and `CC`. The
+/// last two bytes are the trailer. If the mechanism has no hash, the application must pass the digest and the
+/// trailer itself.
 fn encode_block(key: &RsaPublic, spec: &MechanismSpec, params: &Params, input: Input<'_>) -> Result<Blob> {
-    check(key, params)?;
+    check_key_and_params(key, params)?;
     let payload = match spec.hash {
         Some(hash) => [&input.to_digest(hash)?[..], &[hash_identifier(hash)?, TRAILER_END]].concat(),
         None => input.bytes().to_vec(),
     };
 
-    let max_len = key.len() - MIN_HEADER_LEN;
+    let max_len = key.modulus_len() - MIN_HEADER_LEN;
     if payload.len() > max_len {
         return Err(Error::new(
             ReturnCode::DATA_LEN_RANGE,
@@ -92,8 +95,8 @@ fn encode_block(key: &RsaPublic, spec: &MechanismSpec, params: &Params, input: I
         ));
     }
 
-    let header_len = key.len() - payload.len();
-    let mut block = Blob::from(vec![0xbb; key.len()]);
+    let header_len = key.modulus_len() - payload.len();
+    let mut block = Blob::from(vec![0xbb; key.modulus_len()]);
     block[0] = 0x6b;
     block[header_len - 1] = 0xba;
     block[header_len..].copy_from_slice(&payload);

@@ -18,7 +18,7 @@ impl AlgorithmFamily for ChaCha {
             return KeyStream::new(op, StreamKind::Encrypt)?.apply(data);
         }
 
-        let (aead, nonce, aad) = prepare_aead(op)?;
+        let AeadInputs { aead, nonce, aad } = prepare_aead(op)?;
         let mut out = Blob::zeroed(data.len() + TAG_LEN);
         aead.seal(nonce, aad, data, &mut out).map_err(|_| counter_exhausted(StreamKind::Encrypt))?;
         Ok(out)
@@ -29,7 +29,7 @@ impl AlgorithmFamily for ChaCha {
             return KeyStream::new(op, StreamKind::Decrypt)?.apply(data);
         }
 
-        let (aead, nonce, aad) = prepare_aead(op)?;
+        let AeadInputs { aead, nonce, aad } = prepare_aead(op)?;
         let len = data.len().checked_sub(TAG_LEN).ok_or_else(|| {
             let message = format!("{} bytes are too few for a tag of {TAG_LEN}", data.len());
             Error::new(ReturnCode::ENCRYPTED_DATA_LEN_RANGE, message)
@@ -49,13 +49,13 @@ impl AlgorithmFamily for ChaCha {
         Ok(random::blob(KEY_LEN))
     }
 
-    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+    fn open_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
         if op.spec.algorithm == Algorithm::ChaCha20 {
             return Ok(Box::new(KeyStream::new(op, kind)?));
         }
 
-        // The tag covers all data, so ChaCha20-Poly1305 only validates its parameters here, and buffers the
-        // parts.
+        // AWS-LC's ChaCha20-Poly1305 needs all data at once, so the stream buffers the parts. The cipher is
+        // created here only to validate the key and the parameters early.
         prepare_aead(op)?;
         Ok(stream::buffered(kind, op, limits::MAX_DATA + TAG_LEN))
     }
@@ -65,9 +65,16 @@ fn secret_key<'a>(op: &Operation<'a>) -> Result<&'a [u8; KEY_LEN]> {
     op.secret()?.value.as_slice().try_into().map_err(|_| op.wrong_key())
 }
 
-/// Validates the key and the parameters of ChaCha20-Poly1305. Returns the cipher, the nonce and the
-/// additional data.
-fn prepare_aead<'a>(op: &Operation<'a>) -> Result<(Aead, &'a [u8], &'a [u8])> {
+/// The inputs of ChaCha20-Poly1305, apart from the data.
+struct AeadInputs<'a> {
+    aead: Aead,
+    nonce: &'a [u8],
+    /// The additional authenticated data.
+    aad: &'a [u8],
+}
+
+/// Validates the key and the parameters of ChaCha20-Poly1305, and creates the cipher.
+fn prepare_aead<'a>(op: &Operation<'a>) -> Result<AeadInputs<'a>> {
     let key = secret_key(op)?;
     let Params::ChaCha20Poly1305 { nonce, aad } = op.params else {
         return Err(bad_params("ChaCha20-Poly1305 takes a nonce and additional data"));
@@ -75,11 +82,12 @@ fn prepare_aead<'a>(op: &Operation<'a>) -> Result<(Aead, &'a [u8], &'a [u8])> {
 
     let aead = Aead::new(key, nonce.len())
         .map_err(|_| bad_params("the nonce of ChaCha20-Poly1305 has 96 bits, or 192 for XChaCha20"))?;
-    Ok((aead, nonce, aad))
+    Ok(AeadInputs { aead, nonce, aad })
 }
 
-/// An incremental ChaCha20 encryption or decryption: a position in the key stream.
+/// An incremental ChaCha20 encryption or decryption, which tracks its position in the key stream.
 struct KeyStream {
+    /// The direction of the operation, which only selects the return code of errors.
     kind: StreamKind,
     key: Zeroizing<[u8; KEY_LEN]>,
     nonce: Nonce,
@@ -87,7 +95,7 @@ struct KeyStream {
     next_counter: Option<u64>,
     /// The key stream of the block in which the previous part ended.
     partial_block: Zeroizing<[u8; BLOCK_LEN]>,
-    /// The number of bytes of `partial_block` that have been used.
+    /// The number of bytes of `partial_block` that have been used. It's `BLOCK_LEN` if none are left.
     used: usize,
 }
 
@@ -132,7 +140,8 @@ impl KeyStream {
         let nonce = match nonce.len() {
             8 => Nonce::Original(nonce_array(nonce)?),
             12 if u32::try_from(*counter).is_ok() => Nonce::Ietf(nonce_array(nonce)?),
-            // XChaCha20 derives a subkey from the first 16 bytes, and uses the other 8 bytes as the nonce.
+            // A nonce of 24 bytes selects XChaCha20. Its first 16 bytes derive a subkey, which replaces the
+            // key, and its last 8 bytes are the nonce of the original ChaCha20.
             24 => {
                 *key = *hchacha(&key, &nonce_array(&nonce[..16])?);
                 Nonce::Original(nonce_array(&nonce[16..])?)
@@ -152,15 +161,17 @@ impl KeyStream {
     fn apply(&mut self, data: &[u8]) -> Result<Blob> {
         let mut out = Blob::zeroed(data.len());
 
-        // Use up the block in which the previous part ended.
+        // First use up the key stream that is left over from the previous part.
         let head_len = data.len().min(BLOCK_LEN - self.used);
         xor_into(&mut out, &data[..head_len], &self.partial_block[self.used..]);
         self.used += head_len;
 
+        // Then process all whole blocks.
         let tail_start = head_len + (data.len() - head_len) / BLOCK_LEN * BLOCK_LEN;
         self.process_blocks(&data[head_len..tail_start], &mut out[head_len..tail_start])?;
 
-        // Encrypting zeros yields a block of key stream, whose unused rest is kept for the next part.
+        // An incomplete last block needs a whole block of key stream, which encrypting zeros yields. The
+        // unused rest of that block is kept for the next part.
         let tail = &data[tail_start..];
         if !tail.is_empty() {
             let mut block = Zeroizing::new([0; BLOCK_LEN]);
@@ -177,13 +188,19 @@ impl KeyStream {
         while !data.is_empty() {
             let counter = self.next_counter.ok_or_else(|| counter_exhausted(self.kind))?;
 
-            // AWS-LC's counter has 32 bits, so one call must end where the low half of the counter wraps
-            // around.
+            // AWS-LC's counter has only 32 bits. Each call therefore stops before the low half of the counter
+            // wraps around, and the next call carries the new high half in its nonce.
             let low_counter = counter as u32;
             let blocks = ((data.len() / BLOCK_LEN) as u64).min((1 << 32) - u64::from(low_counter));
             let len = blocks as usize * BLOCK_LEN;
             let (chunk, rest) = std::mem::take(&mut out).split_at_mut(len);
-            ffi::apply(&self.key, &self.nonce.for_counter(counter), low_counter, &data[..len], chunk);
+            ffi::apply_key_stream(
+                &self.key,
+                &self.nonce.for_counter(counter),
+                low_counter,
+                &data[..len],
+                chunk,
+            );
 
             self.next_counter = counter.checked_add(blocks).filter(|next| *next <= self.nonce.max_counter());
             data = &data[len..];
@@ -203,7 +220,7 @@ impl Multipart for KeyStream {
     }
 }
 
-/// Writes `data` XOR `key_stream` to the start of `out`. Both other slices must be at least as long as
+/// Writes `data` XOR `key_stream` to the start of `out`. `out` and `key_stream` must be at least as long as
 /// `data`.
 fn xor_into(out: &mut [u8], data: &[u8], key_stream: &[u8]) {
     for ((out, byte), mask) in out.iter_mut().zip(data).zip(key_stream) {
@@ -211,19 +228,19 @@ fn xor_into(out: &mut [u8], data: &[u8], key_stream: &[u8]) {
     }
 }
 
-/// Computes HChaCha20 (draft-irtf-cfrg-xchacha section 2.2), which consists of the first and the last row of
-/// the ChaCha20 state after the rounds.
+/// Computes HChaCha20 (draft-irtf-cfrg-xchacha section 2.2). The result is the first and the last row of the
+/// ChaCha20 state, a matrix of 4 by 4 words, after all rounds.
 ///
-/// A block of key stream is the sum of that state and the initial state. Subtracting the initial rows, which
-/// are the constants and the nonce, therefore recovers the result from an ordinary block.
+/// This function recovers those rows from an ordinary block of key stream. Such a block is the sum of the
+/// final and the initial state, so it suffices to subtract the initial rows: the constants and the nonce.
 fn hchacha(key: &[u8; KEY_LEN], nonce: &[u8; 16]) -> Zeroizing<[u8; KEY_LEN]> {
     const CONSTANTS: &[u8; 16] = b"expand 32-byte k";
 
-    // The first word of the nonce takes the place of the block counter.
+    // HChaCha20's nonce fills the whole last row, so its first word is passed as the block counter.
     let mut block = Zeroizing::new([0; BLOCK_LEN]);
     let mut nonce_tail = [0; 12];
     nonce_tail.copy_from_slice(&nonce[4..]);
-    ffi::apply(key, &nonce_tail, word(nonce, 0), &[0; BLOCK_LEN], &mut block[..]);
+    ffi::apply_key_stream(key, &nonce_tail, word(nonce, 0), &[0; BLOCK_LEN], &mut block[..]);
 
     let mut subkey = Zeroizing::new([0; KEY_LEN]);
     for column in 0..4 {

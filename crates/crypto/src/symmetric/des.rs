@@ -4,7 +4,7 @@ use strongroom_model::algorithm_sizes::DES_BLOCK;
 use strongroom_model::{Algorithm, Blob, Error, Params, Result};
 use zeroize::Zeroizing;
 
-use crate::ffi::cipher::{Cipher, Mode};
+use crate::ffi::cipher::{Cipher, Direction, Mode};
 use crate::operations::family::{AlgorithmFamily, KeyGeneration, Operation, bad_params, check_no_params};
 use crate::operations::stream::{Multipart, StreamKind};
 use crate::random;
@@ -20,14 +20,14 @@ pub(crate) struct Des;
 impl AlgorithmFamily for Des {
     fn encrypt(&self, op: &Operation<'_>, data: &[u8]) -> Result<Blob> {
         if let Some(mode) = FeedbackMode::from_algorithm(op.spec.algorithm) {
-            return FeedbackStream::start(mode, true, op)?.apply(data);
+            return FeedbackStream::start(mode, Direction::Encrypt, op)?.apply(data);
         }
         aes::encrypt(&op.secret()?.value, op.spec, op.params, data)
     }
 
     fn decrypt(&self, op: &Operation<'_>, data: &[u8]) -> Result<Blob> {
         if let Some(mode) = FeedbackMode::from_algorithm(op.spec.algorithm) {
-            return FeedbackStream::start(mode, false, op)?.apply(data);
+            return FeedbackStream::start(mode, Direction::Decrypt, op)?.apply(data);
         }
         aes::decrypt(&op.secret()?.value, op.spec, op.params, data)
     }
@@ -36,9 +36,9 @@ impl AlgorithmFamily for Des {
         aes::wrap(&op.secret()?.value, op.spec, op.params, plain)
     }
 
-    fn unwrap(&self, op: &Operation<'_>, wrapped: &[u8], lengths: &[usize]) -> Result<Blob> {
+    fn unwrap(&self, op: &Operation<'_>, wrapped: &[u8], allowed_lens: &[usize]) -> Result<Blob> {
         let key = aes::unwrap(&op.secret()?.value, op.spec, op.params, wrapped)?;
-        Ok(aes::strip_zero_padding(op.spec, key, lengths))
+        Ok(aes::strip_zero_padding(op.spec, key, allowed_lens))
     }
 
     fn generate_secret(&self, keygen: &KeyGeneration<'_>, value_len: usize) -> Result<Blob> {
@@ -52,12 +52,12 @@ impl AlgorithmFamily for Des {
         Ok(value)
     }
 
-    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
-        let encrypt = kind == StreamKind::Encrypt;
+    fn open_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+        let direction = if kind == StreamKind::Encrypt { Direction::Encrypt } else { Direction::Decrypt };
         if let Some(mode) = FeedbackMode::from_algorithm(op.spec.algorithm) {
-            return Ok(Box::new(FeedbackStream::start(mode, encrypt, op)?));
+            return Ok(Box::new(FeedbackStream::start(mode, direction, op)?));
         }
-        Ok(Box::new(aes::AesStream::open(encrypt, &op.secret()?.value, op.spec, op.params)?))
+        Ok(Box::new(aes::AesStream::open(direction, &op.secret()?.value, op.spec, op.params)?))
     }
 }
 
@@ -88,24 +88,26 @@ impl FeedbackMode {
 struct FeedbackStream {
     cipher: Cipher,
     mode: FeedbackMode,
-    encrypts: bool,
+    direction: Direction,
     /// The shift register, whose encryption is the key stream of the next segment.
     register: [u8; DES_BLOCK],
     /// The key stream of the current segment.
     key_stream: Zeroizing<[u8; DES_BLOCK]>,
-    /// The number of bytes of the current segment that have been processed.
+    /// The number of bytes of the current segment that have been processed. It starts at the segment length,
+    /// so that the first byte of data starts a new segment.
     used: usize,
 }
 
 impl FeedbackStream {
-    fn start(mode: FeedbackMode, encrypts: bool, op: &Operation<'_>) -> Result<Self> {
+    fn start(mode: FeedbackMode, direction: Direction, op: &Operation<'_>) -> Result<Self> {
         let Params::Iv(iv) = op.params else { return Err(bad_iv()) };
         let register = iv.as_slice().try_into().map_err(|_| bad_iv())?;
 
-        // OFB and CFB use the block cipher's encryption in both directions.
-        let cipher = Cipher::new(Mode::DesEcb, true, &op.secret()?.value, &[])?;
+        // OFB and CFB only generate a key stream with the block cipher, so even decryption uses DES
+        // encryption.
+        let cipher = Cipher::new(Mode::DesEcb, Direction::Encrypt, &op.secret()?.value, &[])?;
         let key_stream = Zeroizing::new([0; DES_BLOCK]);
-        Ok(Self { cipher, mode, encrypts, register, key_stream, used: mode.segment_len })
+        Ok(Self { cipher, mode, direction, register, key_stream, used: mode.segment_len })
     }
 
     /// Encrypts or decrypts the next part of the data, which can have any length.
@@ -115,6 +117,8 @@ impl FeedbackStream {
 
         for byte in out.iter_mut() {
             if self.used == segment_len {
+                // Start a new segment: compute its key stream, and shift the register to receive its
+                // feedback.
                 self.cipher.update(&self.register, &mut self.key_stream[..])?;
                 self.register.copy_within(segment_len.., 0);
                 self.used = 0;
@@ -124,7 +128,7 @@ impl FeedbackStream {
             let mask = self.key_stream[self.used];
             *byte ^= mask;
 
-            let ciphertext = if self.encrypts { *byte } else { input };
+            let ciphertext = if self.direction == Direction::Encrypt { *byte } else { input };
             self.register[DES_BLOCK - segment_len + self.used] = if is_ofb { mask } else { ciphertext };
             self.used += 1;
         }
@@ -166,7 +170,8 @@ fn set_odd_parity(key: &mut [u8]) {
     }
 }
 
-/// Returns whether every byte of a key has odd parity. The check doesn't stop at the first wrong byte.
+/// Returns whether every byte of a key has odd parity. The check doesn't stop at the first wrong byte, so its
+/// timing doesn't reveal that byte's position.
 pub(crate) fn has_odd_parity(key: &[u8]) -> bool {
     key.iter().fold(1, |all, byte| all & byte.count_ones()) & 1 == 1
 }

@@ -51,8 +51,9 @@ impl SecretKey {
     }
 
     /// Returns whether the mechanism accepts the key's type.
-    pub(crate) fn serves(&self, spec: &MechanismSpec) -> bool {
-        // A key type such as `CKK_SHA256_HMAC` restricts the key to the HMAC of one hash.
+    pub(crate) fn is_accepted_by(&self, spec: &MechanismSpec) -> bool {
+        // A key type such as `CKK_SHA256_HMAC` restricts the key to one hash, so a mechanism with another
+        // hash or without a hash is rejected.
         if let KeyType::Hmac(hash) = self.key_type
             && spec.hash != Some(hash)
         {
@@ -62,8 +63,8 @@ impl SecretKey {
         spec.key_type.is_some_and(|required| self.key_type.serves(required))
     }
 
-    /// Returns `CKA_CHECK_VALUE`: the first three bytes of an encrypted block of zeros for AES and DES keys,
-    /// and of the value's SHA-1 for all other keys.
+    /// Returns `CKA_CHECK_VALUE`. For AES and DES keys, it's the first three bytes of an encrypted block of
+    /// zeros. For all other keys, it's the first three bytes of the value's SHA-1.
     pub(crate) fn check_value(&self) -> Result<[u8; 3]> {
         let (ecb, zeros) = match self.key_type {
             KeyType::Aes => (MechanismType::AES_ECB, &[0; 16][..]),
@@ -72,6 +73,7 @@ impl SecretKey {
             _ => return Ok(digest::sha1_check_value(&self.value)),
         };
 
+        // `aes::encrypt` also implements the ECB mechanisms of DES.
         let spec = ecb.spec().ok_or(ReturnCode::MECHANISM_INVALID)?;
         let block = aes::encrypt(&self.value, spec, &Params::None, zeros)?;
         Ok([block[0], block[1], block[2]])
@@ -95,7 +97,7 @@ fn validate_value(key_type: KeyType, value: &[u8]) -> Result<()> {
 
     let problem = match key_type {
         KeyType::AesXts if !aes::is_xts_key(value) => "its two keys are the same",
-        // SoftHSM mode accepts DES keys with any parity.
+        // The parity isn't checked when `leniency` is enabled to imitate SoftHSM, which accepts any parity.
         KeyType::Des | KeyType::Des2 | KeyType::Des3
             if !des::has_odd_parity(value) && !leniency::is_enabled() =>
         {

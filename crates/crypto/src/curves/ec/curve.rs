@@ -1,4 +1,5 @@
-//! The supported Weierstrass curves, and the ways in which `CKA_EC_PARAMS` can identify a curve.
+//! The supported Weierstrass curves. `CKA_EC_PARAMS` identifies a curve in one of three ways: by its OID, by
+//! its name in a PrintableString, or by its explicit parameters.
 
 use std::fmt;
 
@@ -71,6 +72,7 @@ pub(crate) enum CurveName<'a> {
 }
 
 impl<'a> CurveName<'a> {
+    /// Parses the OID or the name in `CKA_EC_PARAMS`. Fails for explicit parameters.
     pub(crate) fn from_attributes(attributes: &'a Attributes) -> Result<Self> {
         let params = attributes.bytes(AttributeType::EC_PARAMS).ok_or_else(|| {
             Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "a key on an elliptic curve needs CKA_EC_PARAMS")
@@ -80,6 +82,7 @@ impl<'a> CurveName<'a> {
             return Ok(Self::Oid(oid));
         }
 
+        // `PrintableStringRef` validates the string, and `AnyRef` supplies content that borrows `params`.
         if PrintableStringRef::from_der(params).is_ok()
             && let Ok(string) = AnyRef::from_der(params)
             && let Ok(name) = str::from_utf8(string.value())
@@ -121,7 +124,7 @@ impl Curve {
         }
     }
 
-    /// Returns the curve that the parameters of an algorithm identifier name by OID or spell out explicitly.
+    /// Returns the curve that the parameters of an AlgorithmIdentifier specify, by OID or explicitly.
     ///
     /// # Errors
     ///
@@ -159,7 +162,7 @@ impl Curve {
 
     /// Returns the default value of `CKA_EC_PARAMS`: the DER encoding of the curve's OID.
     pub fn params(&self) -> Vec<u8> {
-        // A parsed OID can always be encoded, because its length is bounded.
+        // The fallback is unreachable: the length of a parsed OID is bounded, so encoding it can't fail.
         self.oid.to_der().unwrap_or_default()
     }
 

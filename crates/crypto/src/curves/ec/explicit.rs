@@ -1,8 +1,8 @@
 //! Explicit curve parameters, which spell out a curve's numbers instead of naming the curve (`ECParameters`
 //! of X9.62; RFC 3279 section 2.3.5).
 //!
-//! Only the parameters of a known curve are accepted. An attacker could choose other parameters so that using
-//! a key reveals its private value.
+//! Explicit parameters are accepted only if they equal those of a known curve. With arbitrary parameters, an
+//! attacker could choose a curve on which using a key reveals its private value.
 
 use p256::pkcs8::der::asn1::{BitStringRef, ObjectIdentifier, OctetStringRef, UintRef};
 use p256::pkcs8::der::{self, Decode, Reader, SliceReader, Tag};
@@ -14,7 +14,8 @@ use crate::ffi::AwsLcError;
 /// The `prime-field` object identifier of X9.62.
 const PRIME_FIELD: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.1.1");
 
-/// Returns the curve in `known` that has the DER-encoded explicit parameters.
+/// Returns the curve in `known` whose parameters equal the explicit parameters in `der`. Returns `None` if no
+/// curve matches, or if `der` is malformed.
 pub(super) fn find<'c>(der: &[u8], known: &'c [Curve]) -> Option<&'c Curve> {
     let parameters = EcParameters::decode(der).ok()?;
     known.iter().find(|curve| parameters.describes(curve).unwrap_or(false))
@@ -22,7 +23,8 @@ pub(super) fn find<'c>(der: &[u8], known: &'c [Curve]) -> Option<&'c Curve> {
 
 /// The fields of `ECParameters` that identify a curve.
 struct EcParameters<'a> {
-    /// The prime p, the coefficients a and b, and the order, each without leading zeros.
+    /// The prime p, the coefficients a and b, and the order, each without leading zeros. `Group::numbers`
+    /// lists them in the same order.
     numbers: [&'a [u8]; 4],
     /// The generator, compressed or uncompressed.
     generator: &'a [u8],
@@ -48,12 +50,15 @@ impl<'a> EcParameters<'a> {
         Ok(Self { numbers, generator })
     }
 
+    /// Returns whether all of these parameters equal those of `curve`.
     fn describes(&self, curve: &Curve) -> Result<bool, AwsLcError> {
         let numbers = curve.group.numbers()?;
         if !numbers.iter().zip(self.numbers).all(|(known, given)| known.to_bytes()[..] == *given) {
             return Ok(false);
         }
 
+        // The generator may be compressed, so it's compared as a parsed point. An invalid point is simply a
+        // mismatch, so the error code is never reported.
         let generator = parse_point(curve, self.generator, ReturnCode::DOMAIN_PARAMS_INVALID);
         Ok(generator.is_ok_and(|point| point.is_generator().unwrap_or(false)))
     }

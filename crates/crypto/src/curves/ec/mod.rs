@@ -56,8 +56,8 @@ impl EcPrivate {
 
     /// Creates a key from its big-endian private value.
     pub(crate) fn new(curve: &'static Curve, value: &[u8]) -> Result<Self> {
-        // The length limit is generous, to allow leading zeros. AWS-LC checks the exact range.
-        if value.len() > 2 * curve.group.len() {
+        // This coarse limit leaves space for leading zeros. AWS-LC checks the exact range of the value below.
+        if value.len() > 2 * curve.group.field_len() {
             return Err(value_out_of_range(curve));
         }
 
@@ -115,7 +115,8 @@ impl EcPublic {
     }
 }
 
-/// The family of ECDSA, ECDH and key generation on Weierstrass curves.
+/// The algorithm family for ECDSA, ECDH, ECDH-based key wrapping and key generation on Weierstrass curves.
+/// The ECDH mechanisms also accept keys on Montgomery curves.
 pub(crate) struct Ec;
 
 impl AlgorithmFamily for Ec {
@@ -126,13 +127,13 @@ impl AlgorithmFamily for Ec {
         Ok(key.key.sign(&digest_to_sign(op, input)?)?)
     }
 
-    /// Verifies a signature that consists of r and s. Both halves have the same length, which may be shorter
-    /// than the order (PKCS#11 3.2 section 6.3.1).
+    /// Verifies a signature that consists of r followed by s. The two halves must have the same length, but
+    /// may be shorter than the curve's order (PKCS#11 3.2 section 6.3.1).
     fn verify(&self, op: &Operation<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
         let Key::EcPublic(key) = op.key else { return Err(op.wrong_key()) };
         let digest = digest_to_sign(op, input)?;
 
-        let max_len = 2 * key.curve.group.len();
+        let max_len = 2 * key.curve.group.field_len();
         if signature.is_empty() || signature.len() % 2 == 1 || signature.len() > max_len {
             return Err(Error::new(
                 ReturnCode::SIGNATURE_LEN_RANGE,
@@ -148,21 +149,21 @@ impl AlgorithmFamily for Ec {
     /// Derives a secret with ECDH on a Weierstrass or Montgomery curve, either with a KDF or with `CKD_NULL`
     /// (PKCS#11 3.2 section 6.3, "Elliptic Curve Diffie-Hellman key derivation").
     fn derive(&self, op: &Operation<'_>, len: Option<usize>) -> Result<Blob> {
-        let Params::Ecdh { kdf, shared, public } = op.params else {
+        let Params::Ecdh { kdf, shared: shared_data, public: peer } = op.params else {
             return Err(bad_params("ECDH needs CK_ECDH1_DERIVE_PARAMS"));
         };
 
         let error_code = ReturnCode::MECHANISM_PARAM_INVALID;
         let (secret, curve_name) = match op.key {
-            Key::EcPrivate(key) => (key.agree(public, error_code)?, key.curve.name),
-            Key::MontgomeryPrivate(key) => (key.agree(public, error_code)?, key.curve().name),
+            Key::EcPrivate(key) => (key.agree(peer, error_code)?, key.curve.name),
+            Key::MontgomeryPrivate(key) => (key.agree(peer, error_code)?, key.curve().name),
             _ => return Err(op.wrong_key()),
         };
         if let Some(kdf) = kdf {
-            return kdf::from_shared_secret(*kdf, &secret, shared, len);
+            return kdf::from_shared_secret(*kdf, &secret, shared_data, len);
         }
 
-        if !shared.is_empty() {
+        if !shared_data.is_empty() {
             return Err(bad_params("CKD_NULL takes no shared data"));
         }
         let Some(len) = len else { return Ok(secret) };
@@ -178,7 +179,7 @@ impl AlgorithmFamily for Ec {
         hybrid::wrap(op, plain)
     }
 
-    fn unwrap(&self, op: &Operation<'_>, wrapped: &[u8], _lengths: &[usize]) -> Result<Blob> {
+    fn unwrap(&self, op: &Operation<'_>, wrapped: &[u8], _allowed_lens: &[usize]) -> Result<Blob> {
         hybrid::unwrap(op, wrapped)
     }
 
@@ -187,8 +188,8 @@ impl AlgorithmFamily for Ec {
         let curve = Curve::from_attributes(public_template)?;
         let params = ec_params(public_template);
 
-        // `CKM_EC_KEY_PAIR_GEN_W_EXTRA_BITS` needs no separate code. Its method (FIPS 186-5 appendix A.2)
-        // reduces the bias of the private value, and AWS-LC's rejection sampling has no bias at all.
+        // `CKM_EC_KEY_PAIR_GEN_W_EXTRA_BITS` also uses this generator. Its extra bits (FIPS 186-5 appendix
+        // A.2) serve to reduce the bias of the private value, and AWS-LC's rejection sampling has no bias.
         let key = EcPrivate::generate(curve)?;
         let point = key.public_point()?;
 
@@ -204,7 +205,7 @@ impl AlgorithmFamily for Ec {
         })
     }
 
-    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+    fn check_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
         match (kind, op.key) {
             (StreamKind::Sign, Key::EcPrivate(_)) | (StreamKind::Verify, Key::EcPublic(_)) => {
                 op.check_no_params()
@@ -214,14 +215,15 @@ impl AlgorithmFamily for Ec {
     }
 }
 
-/// Returns the digest that an ECDSA or DSA mechanism signs. A mechanism without a hash treats its input as
-/// the digest.
+/// Returns the digest that an ECDSA or DSA mechanism signs, and rejects any mechanism parameters. A mechanism
+/// without a hash treats its input as the digest.
 pub(crate) fn digest_to_sign<'a>(op: &Operation<'_>, input: Input<'a>) -> Result<Cow<'a, [u8]>> {
     op.check_no_params()?;
     if let Some(hash) = op.spec.hash {
         return input.to_digest(hash);
     }
 
+    // An empty digest is rejected, unless `leniency` is enabled to imitate SoftHSM.
     let digest = input.bytes();
     if digest.is_empty() && !leniency::is_enabled() {
         return Err(Error::new(ReturnCode::DATA_LEN_RANGE, "there is no digest to sign"));
@@ -229,8 +231,8 @@ pub(crate) fn digest_to_sign<'a>(op: &Operation<'_>, input: Input<'a>) -> Result
     Ok(digest.into())
 }
 
-/// Returns a template's `CKA_EC_PARAMS`. Generated keys copy this value, so that they name their curve in the
-/// same way as the caller did: by OID or by name.
+/// Returns a template's `CKA_EC_PARAMS`, or an empty slice if it's missing. Generated keys copy this value,
+/// so that they identify their curve in the same way as the template does.
 pub(super) fn ec_params(template: &Attributes) -> &[u8] {
     template.bytes(AttributeType::EC_PARAMS).unwrap_or_default()
 }
@@ -249,16 +251,16 @@ pub(super) fn required_point(attributes: &Attributes) -> Result<&[u8]> {
 
 /// Wraps a point or a key in a DER OCTET STRING, which is the format of `CKA_EC_POINT`.
 pub(crate) fn octet_string(bytes: &[u8]) -> Vec<u8> {
-    // Encoding fails only for input that is far longer than any point.
+    // The fallback is unreachable: encoding fails only for input that is far longer than any point or key.
     OctetStringRef::new(bytes).and_then(|string| string.to_der()).unwrap_or_default()
 }
 
-/// Parses a SEC 1 point that is compressed or uncompressed, and either raw or in a DER OCTET STRING. The four
-/// forms have different lengths, so they're unambiguous. Fails with `error_code` if the point is invalid.
+/// Parses a SEC 1 point that is compressed or uncompressed, and either raw or in a DER OCTET STRING. The
+/// length of the input distinguishes these four forms. Fails with `error_code` if the point is invalid.
 fn parse_point(curve: &Curve, bytes: &[u8], error_code: ReturnCode) -> Result<Point> {
     let invalid = |problem: String| Error::new(error_code, format!("the public point {problem}"));
-    let compressed_len = 1 + curve.group.len();
-    let uncompressed_len = 1 + 2 * curve.group.len();
+    let compressed_len = 1 + curve.group.field_len();
+    let uncompressed_len = 1 + 2 * curve.group.field_len();
 
     let point = if bytes.len() == compressed_len || bytes.len() == uncompressed_len {
         bytes
@@ -268,6 +270,8 @@ fn parse_point(curve: &Curve, bytes: &[u8], error_code: ReturnCode) -> Result<Po
             .as_bytes()
     };
 
+    // The first byte is 2 or 3 for a compressed point, and 4 for an uncompressed point. The form is checked
+    // here, because AWS-LC would also accept hybrid points and the point at infinity.
     let has_valid_form = match point.first() {
         Some(2 | 3) => point.len() == compressed_len,
         Some(4) => point.len() == uncompressed_len,

@@ -29,12 +29,12 @@ const ED448_SIGNATURE_LEN: usize = 114;
 #[derive(Clone)]
 pub struct EdwardsPrivate {
     curve: &'static ByteCurve,
-    key: Arc<Private>,
+    key: Arc<PrivateKey>,
 }
 
-enum Private {
+enum PrivateKey {
     Ed25519(Ed25519),
-    // The key is boxed, because moving it would leave unwiped copies.
+    // The key is boxed, so that moving the enum leaves no unwiped copies of the key behind.
     Ed448(Box<SigningKey>),
 }
 
@@ -42,10 +42,10 @@ enum Private {
 #[derive(Clone)]
 pub struct EdwardsPublic {
     curve: &'static ByteCurve,
-    key: Arc<Public>,
+    key: Arc<PublicKey>,
 }
 
-enum Public {
+enum PublicKey {
     Ed25519([u8; curve25519::KEY_LEN]),
     Ed448(Box<VerifyingKey>),
 }
@@ -65,14 +65,15 @@ impl fmt::Debug for EdwardsPublic {
 impl EdwardsPrivate {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
         let curve = ByteCurve::from_attributes(CurveForm::Edwards, attributes)?;
-        Self::new(curve, curve.private_bytes(attributes)?)
+        Self::new(curve, curve.extract_private_key(attributes)?)
     }
 
     /// Creates a private key from its raw bytes. Every value of the correct length is a valid key.
     fn new(curve: &'static ByteCurve, value: &[u8]) -> Result<Self> {
+        // The length selects the algorithm: an Ed25519 key has 32 bytes, and an Ed448 key has 57.
         let key = match <&[u8; curve25519::KEY_LEN]>::try_from(value) {
-            Ok(seed) => Private::Ed25519(Ed25519::from_seed(seed)),
-            Err(_) => Private::Ed448(Box::new(SigningKey::try_from(value).map_err(|error| {
+            Ok(seed) => PrivateKey::Ed25519(Ed25519::from_seed(seed)),
+            Err(_) => PrivateKey::Ed448(Box::new(SigningKey::try_from(value).map_err(|error| {
                 Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, format!("this isn't an Ed448 key: {error}"))
             })?)),
         };
@@ -87,26 +88,26 @@ impl EdwardsPrivate {
     /// Returns the raw private key, as `CKA_VALUE` holds it.
     pub(crate) fn value(&self) -> Blob {
         match &*self.key {
-            Private::Ed25519(key) => Blob::from(key.seed()),
-            Private::Ed448(key) => Blob::from(&key.as_bytes()[..]),
+            PrivateKey::Ed25519(key) => Blob::from(key.seed()),
+            PrivateKey::Ed448(key) => Blob::from(&key.as_bytes()[..]),
         }
     }
 
     /// Returns the public key in the encoding of RFC 8032.
     pub(crate) fn public_bytes(&self) -> Vec<u8> {
         match &*self.key {
-            Private::Ed25519(key) => key.public().to_vec(),
-            Private::Ed448(key) => key.verifying_key().to_bytes().to_vec(),
+            PrivateKey::Ed25519(key) => key.public().to_vec(),
+            PrivateKey::Ed448(key) => key.verifying_key().to_bytes().to_vec(),
         }
     }
 
     fn sign(&self, params: EddsaParams<'_>, input: Input<'_>) -> Result<Blob> {
         match &*self.key {
-            Private::Ed25519(key) => {
+            PrivateKey::Ed25519(key) => {
                 let (scheme, message) = params.ed25519_input(input)?;
                 Ok(Blob::from(&key.sign(scheme, &message)?[..]))
             }
-            Private::Ed448(key) => {
+            PrivateKey::Ed448(key) => {
                 let message = params.ed448_message(input)?;
                 let signature = if params.prehash {
                     key.sign_prehashed::<PreHasherXof<Shake256>>(Some(params.context), shake256(message))
@@ -128,16 +129,17 @@ impl EdwardsPublic {
         Self::new(curve, required_point(attributes)?)
     }
 
-    /// Creates a public key. Rejects points that aren't on the curve, aren't canonically encoded (RFC 8032),
-    /// or have a small order, because a signature by such a key proves nothing.
+    /// Creates a public key. Rejects a point that isn't on the curve or isn't canonically encoded (RFC 8032).
+    /// Also rejects a point of small order, because signatures for such a key can be forged.
     fn new(curve: &'static ByteCurve, bytes: &[u8]) -> Result<Self> {
         let error_code = ReturnCode::ATTRIBUTE_VALUE_INVALID;
-        let bytes = curve.public_bytes(bytes, error_code)?;
+        let bytes = curve.extract_public_key(bytes, error_code)?;
 
+        // The length selects the algorithm: an Ed25519 key has 32 bytes, and an Ed448 key has 57.
         let key = match <[u8; curve25519::KEY_LEN]>::try_from(bytes) {
-            Ok(bytes) if point::is_valid_ed25519_key(&bytes)? => Some(Public::Ed25519(bytes)),
+            Ok(bytes) if point::is_valid_ed25519_key(&bytes)? => Some(PublicKey::Ed25519(bytes)),
             Ok(_) => None,
-            Err(_) => point::parse_ed448_key(bytes).map(|key| Public::Ed448(Box::new(key))),
+            Err(_) => point::parse_ed448_key(bytes).map(|key| PublicKey::Ed448(Box::new(key))),
         };
         let key = key.ok_or_else(|| {
             Error::new(error_code, format!("the public key isn't a valid point of {}", curve.name))
@@ -154,19 +156,19 @@ impl EdwardsPublic {
     /// Returns the public key in the encoding of RFC 8032.
     pub(crate) fn bytes(&self) -> &[u8] {
         match &*self.key {
-            Public::Ed25519(bytes) => bytes,
-            Public::Ed448(key) => key.as_bytes(),
+            PublicKey::Ed25519(bytes) => bytes,
+            PublicKey::Ed448(key) => key.as_bytes(),
         }
     }
 
     fn verify(&self, params: EddsaParams<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
         let is_valid = match &*self.key {
-            Public::Ed25519(key) => {
+            PublicKey::Ed25519(key) => {
                 let signature = signature.try_into().map_err(|_| self.wrong_signature_len(signature))?;
                 let (scheme, message) = params.ed25519_input(input)?;
                 curve25519::verify(key, scheme, &message, signature)
             }
-            Public::Ed448(key) => {
+            PublicKey::Ed448(key) => {
                 if signature.len() != ED448_SIGNATURE_LEN {
                     return Err(self.wrong_signature_len(signature));
                 }
@@ -177,7 +179,7 @@ impl EdwardsPublic {
     }
 
     fn wrong_signature_len(&self, signature: &[u8]) -> Error {
-        let expected = 2 * self.curve.len;
+        let expected = 2 * self.curve.key_len;
         Error::new(
             ReturnCode::SIGNATURE_LEN_RANGE,
             format!("an {} signature has {expected} bytes, not {}", self.curve.name, signature.len()),
@@ -204,7 +206,7 @@ impl AlgorithmFamily for Edwards {
         let curve = ByteCurve::from_attributes(CurveForm::Edwards, public_template)?;
         let params = ec_params(public_template);
 
-        let value = random::blob(curve.len);
+        let value = random::blob(curve.key_len);
         let key = EdwardsPrivate::new(curve, &value)?;
         let public = key.public_bytes();
 
@@ -216,13 +218,13 @@ impl AlgorithmFamily for Edwards {
         })
     }
 
-    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+    fn check_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
         curve_and_params(kind, op).map(|_| ())
     }
 
-    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+    fn open_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
         let (curve, params) = curve_and_params(kind, op)?;
-        let is_ed25519ph = params.prehash && curve.len == curve25519::KEY_LEN;
+        let is_ed25519ph = params.prehash && curve.key_len == curve25519::KEY_LEN;
         if is_ed25519ph {
             return Ok(stream::hashing(op, Hash::Sha512));
         }
@@ -233,7 +235,8 @@ impl AlgorithmFamily for Edwards {
     }
 }
 
-/// Validates the key and the parameters of a multi-part operation.
+/// Validates the key and the parameters of a multi-part operation, and returns the key's curve with the
+/// parameters.
 fn curve_and_params<'a>(
     kind: StreamKind,
     op: &Operation<'a>,
@@ -256,8 +259,8 @@ struct EddsaParams<'a> {
 impl<'a> EddsaParams<'a> {
     /// Validates the mechanism's parameters.
     ///
-    /// Missing parameters select the pure variant. That also applies to Ed448, although PKCS#11 requires
-    /// parameters with an empty context there.
+    /// Missing parameters select the pure variant of either curve. For Ed448, that is more lenient than
+    /// PKCS#11, which requires parameters with an empty context.
     fn new(params: &'a Params) -> Result<Self> {
         match params {
             Params::None => Ok(Self { prehash: false, context: &[] }),
@@ -302,13 +305,15 @@ impl<'a> EddsaParams<'a> {
     }
 
     fn verify_ed448(self, key: &VerifyingKey, message: &[u8], signature: &[u8]) -> bool {
-        // The low seven bits of R's last byte are unused and must be zero (RFC 8032 section 5.2.3). The
-        // parser below ignores these bits.
-        if signature.get(ED448_SIGNATURE_LEN / 2 - 1).is_none_or(|last| last & 0x7f != 0) {
+        // R is the first half of the signature, and the low seven bits of its last byte must be zero (RFC
+        // 8032 section 5.2.3). The bits are checked here, because parsing the signature ignores them.
+        let last_byte_of_r = signature.get(ED448_SIGNATURE_LEN / 2 - 1);
+        if last_byte_of_r.is_none_or(|byte| byte & 0x7f != 0) {
             return false;
         }
 
-        // Parsing or verifying the signature rejects an invalid point R, and a scalar S above the order.
+        // An invalid point R or a scalar S above the order needs no separate check, because parsing or
+        // verification rejects both.
         let Ok(signature) = Signature::from_slice(signature) else { return false };
         let verified = if self.prehash {
             key.verify_prehashed::<PreHasherXof<Shake256>>(&signature, Some(self.context), shake256(message))
@@ -319,7 +324,8 @@ impl<'a> EddsaParams<'a> {
     }
 }
 
-/// Hashes a message for Ed448ph. `ed448-goldilocks` reads the 64 bytes of output that it needs.
+/// Returns a SHAKE256 state that has absorbed the message, for Ed448ph. `ed448-goldilocks` reads the 64 bytes
+/// of the digest from that state.
 fn shake256(message: &[u8]) -> PreHasherXof<Shake256> {
     PreHasherXof::new(Shake256::default().chain(message))
 }

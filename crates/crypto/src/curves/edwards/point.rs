@@ -25,22 +25,24 @@ const D: [u8; KEY_LEN] = [
 /// Returns whether `bytes` is a valid Ed25519 public key: the canonical encoding of a point on edwards25519
 /// (RFC 8032 section 5.1.3) that isn't one of the eight points of small order.
 pub(super) fn is_valid_ed25519_key(bytes: &[u8; KEY_LEN]) -> Result<bool> {
-    // The encoding is y in little-endian order, with the sign of x in the highest bit.
+    // The key encodes y in little-endian order, with the sign of x in the highest bit. That bit is cleared,
+    // because the checks below depend only on y.
     let mut big_endian = *bytes;
     big_endian.reverse();
     big_endian[0] &= 0x7f;
     let p = Number::from_bytes(&P)?;
     let y = Number::from_bytes(&big_endian)?;
 
-    // The points with y = 1, y = -1 and y = 0 have the orders 1, 2 and 4.
+    // A y of p or more isn't canonical. The points with y = 0, y = 1 and y = -1 are rejected for their small
+    // orders, which are 4, 1 and 2.
     let zero = Number::from_bytes(&[])?;
     if y >= p || y == zero || y.is_one() || y == p.sub_u64(1)? {
         return Ok(false);
     }
 
-    // The point is on the curve if x^2 = (y^2 - 1) / (d y^2 + 1) has a root, which is the case if the product
-    // of the numerator and the denominator is a square (Euler's criterion). Neither factor is 0, because y
-    // isn't 1 or -1, and -1/d isn't a square.
+    // The point is on the curve if x^2 = (y^2 - 1) / (d y^2 + 1) has a solution. The fraction is a square
+    // exactly if numerator * denominator is a square, which Euler's criterion tests. Neither factor is 0,
+    // because y isn't 1 or -1, and -1/d isn't a square.
     let y2 = y.mod_mul(&y, &p)?;
     let dy2 = Number::from_bytes(&D)?.mod_mul(&y2, &p)?;
     let numerator = y2.sub_u64(1)?;
@@ -50,19 +52,21 @@ pub(super) fn is_valid_ed25519_key(bytes: &[u8; KEY_LEN]) -> Result<bool> {
         return Ok(false);
     }
 
-    // Doubling a point of order 8 yields a point of order 4, whose y is 0. That implies x^2 + y^2 = 0, which
-    // turns the curve's equation into d y^4 + 2 y^2 = 1.
+    // Finally, reject the points of order 8. Doubling such a point yields a point of order 4, whose y is 0.
+    // That implies x^2 + y^2 = 0, which turns the curve's equation into d y^4 + 2 y^2 = 1.
     let dy4 = dy2.mod_mul(&y2, &p)?;
     let has_order_8 = dy4.add(&y2)?.add(&y2)?.modulo(&p)?.is_one();
     Ok(!has_order_8)
 }
 
 /// Parses an Ed448 public key. Returns `None` unless `bytes` is the canonical encoding of a point on
-/// edwards448 (RFC 8032 section 5.2.3) that is in the prime-order group and isn't the neutral element.
+/// edwards448 (RFC 8032 section 5.2.3). The point must be in the prime-order group, and must not be the
+/// neutral element.
 pub(super) fn parse_ed448_key(bytes: &[u8]) -> Option<VerifyingKey> {
     let key = VerifyingKey::from_bytes(bytes.try_into().ok()?).ok()?;
 
-    // Parsing doesn't require a canonical encoding, so the point is encoded again and compared.
+    // Parsing also accepts non-canonical encodings. To reject those, the point is encoded again and compared
+    // with the input.
     let is_canonical = key.to_edwards().to_bytes()[..] == *bytes;
     if is_canonical { Some(key) } else { None }
 }

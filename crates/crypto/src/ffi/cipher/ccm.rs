@@ -5,6 +5,7 @@ use std::ptr::{self, NonNull};
 
 use aws_lc_sys as c;
 
+use super::Direction;
 use crate::ffi::{AwsLcError, check, non_null, take_error};
 
 /// The inputs of an AES-CCM operation, apart from the data.
@@ -18,10 +19,10 @@ pub(crate) struct Ccm<'a> {
 }
 
 impl Ccm<'_> {
-    /// Encrypts `data` into `out`, which must have the same length, and fills `mac`. A MAC has an even length
-    /// of 4 to 16 bytes.
+    /// Encrypts `data` into `out`, which must have the same length, and fills `mac`. The length of `mac` must
+    /// be an even number from 4 to 16.
     pub(crate) fn seal(self, data: &[u8], out: &mut [u8], mac: &mut [u8]) -> Result<(), AwsLcError> {
-        let context = Context::new(self, true, mac.len(), None)?;
+        let context = Context::new(self, Direction::Encrypt, mac.len(), None)?;
         context.start(self.aad, data.len())?;
         context.process(data, out)?;
 
@@ -32,7 +33,7 @@ impl Ccm<'_> {
     /// Decrypts `data` into `out`, which must have the same length. If the MAC is wrong, wipes `out` and
     /// fails.
     pub(crate) fn open(self, data: &[u8], mac: &[u8], out: &mut [u8]) -> Result<(), AwsLcError> {
-        let context = Context::new(self, false, mac.len(), Some(mac))?;
+        let context = Context::new(self, Direction::Decrypt, mac.len(), Some(mac))?;
         context.start(self.aad, data.len())?;
         context.process(data, out)
     }
@@ -45,7 +46,7 @@ impl Context {
     /// Creates a context. For decryption, `expected_mac` is the MAC to verify, of `mac_len` bytes.
     fn new(
         ccm: Ccm<'_>,
-        encrypt: bool,
+        direction: Direction,
         mac_len: usize,
         expected_mac: Option<&[u8]>,
     ) -> Result<Self, AwsLcError> {
@@ -66,10 +67,10 @@ impl Context {
         let context = Self(non_null(unsafe { c::EVP_CIPHER_CTX_new() })?);
         let raw = context.0.as_ptr();
         let no_engine = ptr::null_mut();
-        let direction = c_int::from(encrypt);
+        let direction = direction.to_evp();
 
-        // The lengths of the nonce and the MAC must be set after the cipher, but before the key and the
-        // nonce.
+        // The setup takes three steps, because AWS-LC needs them in this order: first the cipher, then the
+        // lengths of the nonce and the MAC, and finally the key and the nonce.
         // SAFETY: `context` owns `raw`, and `cipher` is static. A null key and a null nonce aren't read.
         check(unsafe { c::EVP_CipherInit_ex(raw, cipher, no_engine, ptr::null(), ptr::null(), direction) })?;
         // SAFETY: `EVP_CTRL_AEAD_SET_IVLEN` takes only a length, so its buffer may be null.
@@ -86,6 +87,7 @@ impl Context {
 
     /// Sets the length of the MAC and, for decryption, the MAC to verify.
     fn set_mac(&self, len: usize, expected: Option<&[u8]>) -> Result<(), AwsLcError> {
+        // AWS-LC takes the MAC through a mutable pointer, so it receives a copy.
         let mut copy = [0; 16];
         let buffer = match expected {
             Some(mac) if mac.len() <= copy.len() => {

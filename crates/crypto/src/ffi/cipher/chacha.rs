@@ -16,7 +16,13 @@ pub(crate) const TAG_LEN: usize = POLY1305_TAG;
 
 /// XORs `data` with the key stream that starts at block `counter`, and writes the result to `out`, which must
 /// have the same length. The counter wraps around from 2^32 - 1 to 0.
-pub(crate) fn apply(key: &[u8; KEY_LEN], nonce: &[u8; 12], counter: u32, data: &[u8], out: &mut [u8]) {
+pub(crate) fn apply_key_stream(
+    key: &[u8; KEY_LEN],
+    nonce: &[u8; 12],
+    counter: u32,
+    data: &[u8],
+    out: &mut [u8],
+) {
     assert_eq!(data.len(), out.len(), "the output is as long as the data");
 
     // SAFETY: The assertion above ensures that both slices have `data.len()` bytes. The array types give the
@@ -52,7 +58,8 @@ impl Aead {
         non_null(unsafe { c::EVP_AEAD_CTX_new(algorithm, key.as_ptr(), key.len(), TAG_LEN) }).map(Self)
     }
 
-    /// Writes the ciphertext of `data` and then the tag to `out`, which must be exactly that long.
+    /// Encrypts `data`, and writes the ciphertext followed by the tag to `out`. `out` must be exactly
+    /// `TAG_LEN` bytes longer than `data`.
     pub(crate) fn seal(
         &self,
         nonce: &[u8],
@@ -82,8 +89,8 @@ impl Aead {
         if written == out.len() { Ok(()) } else { Err(take_error()) }
     }
 
-    /// Decrypts `data`, which ends with the tag, into `out`, which must be as long as the data without the
-    /// tag. If the tag is wrong, fails and leaves no plaintext in `out`.
+    /// Decrypts `data`, which ends with the tag, into `out`. `out` must be exactly `TAG_LEN` bytes shorter
+    /// than `data`. If the tag is wrong, fails and leaves no plaintext in `out`.
     pub(crate) fn open(
         &self,
         nonce: &[u8],
@@ -93,7 +100,7 @@ impl Aead {
     ) -> Result<(), AwsLcError> {
         assert_eq!(data.len(), out.len() + TAG_LEN, "the data ends in the tag");
 
-        // AWS-LC needs a valid pointer even for empty output.
+        // The pointer of an empty slice may dangle, but AWS-LC needs a valid pointer even for empty output.
         let mut placeholder = [0; 1];
         let target = if out.is_empty() { placeholder.as_mut_ptr() } else { out.as_mut_ptr() };
 

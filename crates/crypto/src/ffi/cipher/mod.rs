@@ -19,7 +19,23 @@ pub(crate) const BLOCK_LEN: usize = AES_BLOCK;
 /// The maximum number of bytes in one call to AWS-LC, which takes lengths as a C `int`.
 const MAX_CHUNK_LEN: usize = 1 << 30;
 
-/// A block cipher and its mode of operation. The cipher is AES unless the name says DES.
+/// Whether a cipher encrypts or decrypts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// From plaintext to ciphertext.
+    Encrypt,
+    /// From ciphertext to plaintext.
+    Decrypt,
+}
+
+impl Direction {
+    /// Returns the value for the `enc` parameter of `EVP_CipherInit_ex`.
+    fn to_evp(self) -> c_int {
+        c_int::from(self == Self::Encrypt)
+    }
+}
+
+/// A block cipher and its mode of operation. The variants without the prefix `Des` use AES.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
     Ecb,
@@ -61,7 +77,7 @@ pub(crate) struct Cipher {
     context: NonNull<c::EVP_CIPHER_CTX>,
     mode: Mode,
     /// The number of bytes of an incomplete block that AWS-LC has buffered.
-    pending: usize,
+    pending_len: usize,
 }
 
 // SAFETY: A `Cipher` is the only owner of its context. The context owns everything that it points to, and
@@ -71,7 +87,8 @@ unsafe impl Send for Cipher {}
 impl Cipher {
     /// Starts an operation. Fails unless the key has 16, 24 or 32 bytes (8, 16 or 24 for DES), and the IV
     /// fits the mode: empty for ECB, at least 1 byte for GCM, and one block otherwise.
-    pub(crate) fn new(mode: Mode, encrypt: bool, key: &[u8], iv: &[u8]) -> Result<Self, AwsLcError> {
+    pub(crate) fn new(mode: Mode, direction: Direction, key: &[u8], iv: &[u8]) -> Result<Self, AwsLcError> {
+        // All DES keys are expanded to 24 bytes, so that three-key Triple DES can serve for every length.
         let des3_key;
         let key = if matches!(mode, Mode::DesEcb | Mode::DesCbc) {
             des3_key = to_des3_key(key).ok_or(AwsLcError)?;
@@ -88,10 +105,10 @@ impl Cipher {
 
         // SAFETY: `EVP_CIPHER_CTX_new` has no preconditions.
         let context = non_null(unsafe { c::EVP_CIPHER_CTX_new() })?;
-        let cipher = Self { context, mode, pending: 0 };
+        let cipher = Self { context, mode, pending_len: 0 };
         let raw = context.as_ptr();
         let no_engine = ptr::null_mut();
-        let direction = c_int::from(encrypt);
+        let direction = direction.to_evp();
 
         // SAFETY: `cipher` owns the context, and `algorithm` was chosen by the length of `key`. AWS-LC reads
         // `iv.len()` bytes of the IV: `accepts_iv_len` has checked the fixed lengths, and for GCM the length
@@ -117,14 +134,14 @@ impl Cipher {
     }
 
     /// Returns how many bytes of an incomplete block AWS-LC has buffered.
-    pub(crate) fn pending(&self) -> usize {
-        self.pending
+    pub(crate) fn pending_len(&self) -> usize {
+        self.pending_len
     }
 
     /// Returns how many bytes [`Self::update`] will write for `len` more bytes.
     pub(crate) fn output_len(&self, len: usize) -> usize {
         let block_len = self.mode.block_len();
-        (self.pending + len) / block_len * block_len
+        (self.pending_len + len) / block_len * block_len
     }
 
     /// Returns the block length in bytes, or 1 for modes that accept incomplete blocks.
@@ -133,7 +150,7 @@ impl Cipher {
     }
 
     /// Adds additional authenticated data. Only GCM supports this, and only before [`Self::update`].
-    pub(crate) fn aad(&mut self, aad: &[u8]) -> Result<(), AwsLcError> {
+    pub(crate) fn add_aad(&mut self, aad: &[u8]) -> Result<(), AwsLcError> {
         assert_eq!(self.mode, Mode::Gcm, "only GCM has additional data");
 
         for chunk in aad.chunks(MAX_CHUNK_LEN) {
@@ -168,10 +185,10 @@ impl Cipher {
             let mut written = 0;
             let len = c_int::try_from(chunk.len()).map_err(|_| AwsLcError)?;
 
-            // SAFETY: `self` owns the context, and `len` is the length of `chunk`. With padding off, AWS-LC
-            // writes `expected` bytes: all complete blocks so far, or the whole input in a stream mode. The
-            // assertion above ensures that `out` holds the sum over all chunks. `out` is borrowed mutably,
-            // so it can't overlap `data`.
+            // SAFETY: `self` owns the context, and `len` is the length of `chunk`. `new` has turned padding
+            // off, so AWS-LC writes `expected` bytes: the blocks that are now complete, or the whole chunk in
+            // a stream mode. The assertion above ensures that `out` is long enough for all chunks. `out` is
+            // borrowed mutably, so it can't overlap `data`.
             check(unsafe {
                 c::EVP_CipherUpdate(
                     self.context.as_ptr(),
@@ -185,7 +202,7 @@ impl Cipher {
                 return Err(take_error());
             }
 
-            self.pending = (self.pending + chunk.len()) % self.mode.block_len();
+            self.pending_len = (self.pending_len + chunk.len()) % self.mode.block_len();
             total += expected;
         }
         Ok(total)
@@ -198,9 +215,12 @@ impl Cipher {
         for chunk in data.chunks_mut(MAX_CHUNK_LEN) {
             let len = c_int::try_from(chunk.len()).map_err(|_| AwsLcError)?;
             let start = chunk.as_mut_ptr();
+            let mut written = 0;
             // SAFETY: `self` owns the context, and `len` is the length of `chunk`. GCM writes as many bytes
             // as it reads, and AWS-LC allows the input and the output to be the same buffer.
-            check(unsafe { c::EVP_CipherUpdate(self.context.as_ptr(), start, &mut 0, start, len) })?;
+            check(unsafe {
+                c::EVP_CipherUpdate(self.context.as_ptr(), start, &raw mut written, start, len)
+            })?;
         }
         Ok(())
     }
@@ -221,6 +241,7 @@ impl Cipher {
             return Err(AwsLcError);
         }
 
+        // AWS-LC takes the tag through a mutable pointer, so it receives a copy.
         let mut copy = [0; 16];
         copy[..tag.len()].copy_from_slice(tag);
         self.transfer_tag(c::EVP_CTRL_AEAD_SET_TAG, &mut copy[..tag.len()])?;
@@ -236,6 +257,7 @@ impl Cipher {
         check(unsafe { c::EVP_CIPHER_CTX_ctrl(self.context.as_ptr(), command, len, tag) })
     }
 
+    /// Finishes a GCM operation. When decrypting, this is the step that verifies the tag.
     fn finalize(&self) -> Result<(), AwsLcError> {
         let mut block = [0; BLOCK_LEN];
         let mut written = 0;
@@ -321,12 +343,12 @@ pub(super) fn evp_cbc(key_len: usize) -> Option<*const c::EVP_CIPHER> {
 pub(crate) struct BlockCipher {
     /// The key schedule. It's boxed, so that moving the cipher leaves no unwiped copies.
     key: Box<c::AES_KEY>,
-    encrypt: bool,
+    direction: Direction,
 }
 
 impl BlockCipher {
     /// Expands a key for encryption or decryption. Fails unless the key has 16, 24 or 32 bytes.
-    pub(crate) fn new(encrypt: bool, key: &[u8]) -> Result<Self, AwsLcError> {
+    pub(crate) fn new(direction: Direction, key: &[u8]) -> Result<Self, AwsLcError> {
         let bits = match key.len() {
             16 => 128,
             24 => 192,
@@ -336,20 +358,19 @@ impl BlockCipher {
 
         // SAFETY: `AES_KEY` consists of plain integers, so all zeros is a valid value.
         let key_schedule = unsafe { MaybeUninit::<c::AES_KEY>::zeroed().assume_init() };
-        let mut cipher = Self { key: Box::new(key_schedule), encrypt };
+        let mut cipher = Self { key: Box::new(key_schedule), direction };
         let expanded = &raw mut *cipher.key;
 
         // SAFETY: `bits` is the length of `key` in bits, and `expanded` points to the `AES_KEY` that `cipher`
         // owns.
         let code = unsafe {
-            if encrypt {
-                c::AES_set_encrypt_key(key.as_ptr(), bits, expanded)
-            } else {
-                c::AES_set_decrypt_key(key.as_ptr(), bits, expanded)
+            match direction {
+                Direction::Encrypt => c::AES_set_encrypt_key(key.as_ptr(), bits, expanded),
+                Direction::Decrypt => c::AES_set_decrypt_key(key.as_ptr(), bits, expanded),
             }
         };
 
-        // Unlike most AWS-LC functions, the key expansion returns 0 on success.
+        // `check` doesn't apply here: unlike most AWS-LC functions, the key expansion returns 0 on success.
         if code == 0 { Ok(cipher) } else { Err(take_error()) }
     }
 
@@ -359,10 +380,9 @@ impl BlockCipher {
         // SAFETY: `new` has expanded the key for this direction. `block` points to one whole block, and
         // AWS-LC allows the input and the output to be the same buffer.
         unsafe {
-            if self.encrypt {
-                c::AES_encrypt(block, block, &raw const *self.key);
-            } else {
-                c::AES_decrypt(block, block, &raw const *self.key);
+            match self.direction {
+                Direction::Encrypt => c::AES_encrypt(block, block, &raw const *self.key),
+                Direction::Decrypt => c::AES_decrypt(block, block, &raw const *self.key),
             }
         }
     }

@@ -2,6 +2,9 @@
 //!
 //! HSS is a hierarchy of LMS trees. Each tree signs the public key of the tree below it, and the lowest tree
 //! signs the message. The leaves of a tree are the public keys of one-time signatures (LM-OTS).
+//!
+//! A one-time signature splits the message's hash and a checksum into digits. For each digit, the signature
+//! reveals one value of a hash chain, and the ends of all chains form the one-time public key.
 
 use super::{Hasher, Reader};
 
@@ -49,15 +52,18 @@ impl<'a> Hss<'a> {
     /// Returns whether a signature is valid (RFC 8554 section 6.3), or `None` if the signature is malformed.
     pub(super) fn verify(&self, message: &[u8], signature: &'a [u8]) -> Option<bool> {
         let mut reader = Reader(signature);
-        let signed_keys = reader.u32()?;
-        if signed_keys.checked_add(1) != Some(self.levels) {
+        // Every tree except the lowest contributes one signed public key.
+        let signed_key_count = reader.u32()?;
+        if signed_key_count.checked_add(1) != Some(self.levels) {
             return None;
         }
 
         // Follow the chain of signed public keys down to the lowest tree.
         let mut key = self.top;
-        for _ in 0..signed_keys {
+        for _ in 0..signed_key_count {
             let key_signature = LmsSignature::read(&mut reader, &key)?;
+
+            // The signature covers the child's encoding, so keep the bytes that parsing the child consumes.
             let unread = reader.0;
             let child = Lms::read(&mut reader)?;
             let encoded_child = &unread[..unread.len() - reader.0.len()];
@@ -112,7 +118,8 @@ impl<'a> Lms<'a> {
         let hasher = self.tree.hasher;
         let ots_key = self.recover_ots_key(message, signature);
 
-        // The root is node 1, and the children of node r are the nodes 2r and 2r + 1.
+        // Hash from the leaf up to the root. The root is node 1, and the children of node r are the nodes 2r
+        // and 2r + 1, so a node with an odd number is a right child.
         let mut node_number = (1 << self.tree.height) + signature.leaf;
         let mut node = hasher.hash(&[self.identifier, &node_number.to_be_bytes(), &D_LEAF, &ots_key]);
         for sibling in signature.path.chunks_exact(hasher.len()) {
@@ -130,13 +137,15 @@ impl<'a> Lms<'a> {
         let leaf = signature.leaf.to_be_bytes();
         let max_digit = (1 << width) - 1;
 
-        // The signed digits are those of the message's hash, followed by those of a left-aligned checksum.
+        // The signed digits are those of the message's hash, followed by those of a checksum. The checksum is
+        // shifted to the top of its 16 bits, so that its digits follow the hash without a gap.
         let mut digits = hasher.hash(&[self.identifier, &leaf, &D_MESG, signature.randomizer, message]);
-        let (hash_digits, checksum_digits) = self.ots.digit_counts();
-        let checksum: u32 = (0..hash_digits).map(|index| max_digit - digit(&digits, index, width)).sum();
-        digits.extend(((checksum << (16 - checksum_digits * width)) as u16).to_be_bytes());
+        let checksum: u32 =
+            (0..self.ots.hash_digits()).map(|index| max_digit - digit(&digits, index, width)).sum();
+        digits.extend(((checksum << (16 - self.ots.checksum_digits() * width)) as u16).to_be_bytes());
 
-        // The signer has advanced each hash chain by its digit. The remaining steps lead to the chain's end.
+        // The signer has advanced each hash chain by as many steps as its digit says. Performing the
+        // remaining steps yields the end of the chain.
         let mut chain_ends = Vec::with_capacity(signature.chains.len());
         for (chain, start) in (0u16..).zip(signature.chains.chunks_exact(hasher.len())) {
             let mut value = start.to_vec();
@@ -169,11 +178,12 @@ impl<'a> LmsSignature<'a> {
             return None;
         }
 
-        let (hash_digits, checksum_digits) = key.ots.digit_counts();
+        let chain_count = key.ots.hash_digits() + key.ots.checksum_digits();
         let randomizer = reader.take(key.ots.hasher.len())?;
-        let chains = reader.take((hash_digits + checksum_digits) as usize * key.ots.hasher.len())?;
+        let chains = reader.take(chain_count as usize * key.ots.hasher.len())?;
 
-        if reader.u32()? != key.lms_type || leaf >> key.tree.height != 0 {
+        let is_leaf_in_tree = leaf >> key.tree.height == 0;
+        if reader.u32()? != key.lms_type || !is_leaf_in_tree {
             return None;
         }
         let path = reader.take(key.tree.height as usize * key.tree.hasher.len())?;
@@ -189,8 +199,8 @@ struct TreeParams {
 }
 
 impl TreeParams {
-    /// Decodes an LMS typecode. Typecodes start at 5, and each hash function has the heights 5, 10, 15, 20
-    /// and 25.
+    /// Decodes an LMS typecode. Typecodes start at 5. Each entry of [`HASHERS`] has five consecutive
+    /// typecodes, for the heights 5, 10, 15, 20 and 25.
     fn from_typecode(typecode: u32) -> Option<Self> {
         let index = typecode.checked_sub(5)?;
         let hasher = *HASHERS.get(index as usize / 5)?;
@@ -207,19 +217,23 @@ struct OtsParams {
 }
 
 impl OtsParams {
-    /// Decodes an LM-OTS typecode. Typecodes start at 1, and each hash function has the widths 1, 2, 4 and 8.
+    /// Decodes an LM-OTS typecode. Typecodes start at 1. Each entry of [`HASHERS`] has four consecutive
+    /// typecodes, for the widths 1, 2, 4 and 8.
     fn from_typecode(typecode: u32) -> Option<Self> {
         let index = typecode.checked_sub(1)?;
         let hasher = *HASHERS.get(index as usize / 4)?;
         Some(Self { hasher, width: 1 << (index % 4) })
     }
 
-    /// Returns the number of digits in a message's hash, and the number in its checksum (RFC 8554 appendix
-    /// B).
-    fn digit_counts(self) -> (u32, u32) {
-        let hash_digits = (8 * self.hasher.len() as u32).div_ceil(self.width);
-        let max_checksum = ((1 << self.width) - 1) * hash_digits;
-        (hash_digits, (max_checksum.ilog2() + 1).div_ceil(self.width))
+    /// Returns the number of digits in a message's hash (u in RFC 8554 appendix B).
+    fn hash_digits(self) -> u32 {
+        (8 * self.hasher.len() as u32).div_ceil(self.width)
+    }
+
+    /// Returns the number of digits in the checksum (v in RFC 8554 appendix B).
+    fn checksum_digits(self) -> u32 {
+        let max_checksum = ((1 << self.width) - 1) * self.hash_digits();
+        (max_checksum.ilog2() + 1).div_ceil(self.width)
     }
 }
 

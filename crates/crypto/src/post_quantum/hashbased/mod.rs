@@ -1,8 +1,9 @@
 //! Verifies stateful hash-based signatures: HSS (RFC 8554), and XMSS and XMSS^MT (RFC 8391), with the
 //! parameter sets of NIST SP 800-208 (PKCS#11 3.2 sections 6.65 and 6.66).
 //!
-//! Signing is deliberately unsupported. A private key whose state exists on several nodes or in a backup
-//! could sign twice with the same one-time key, which breaks the scheme's security.
+//! Signing is deliberately unsupported. A private key must record which one-time keys it has used. If that
+//! state were copied to several nodes or into a backup, a one-time key could sign twice, which breaks the
+//! scheme's security.
 //!
 //! No well-maintained crate implements these algorithms, so the code is Strongroom's own. It handles no
 //! secrets.
@@ -32,6 +33,7 @@ use xmss::Xmss;
 #[derive(Clone)]
 pub struct HashBasedPublic {
     key_type: KeyType,
+    /// The encoded key. `new` has validated it, and each use parses it again.
     value: Arc<[u8]>,
 }
 
@@ -85,6 +87,7 @@ impl HashBasedPublic {
                 Attributes::new().with(AttributeType::PARAMETER_SET, u64::from(key.parameter_set))
             }),
         };
+        // `new` has checked that the key parses, so the fallback is unreachable.
         attributes.unwrap_or_default()
     }
 
@@ -93,6 +96,7 @@ impl HashBasedPublic {
             KeyType::Hss => Hss::parse(&self.value).and_then(|key| key.verify(message, signature)),
             _ => self.parse_xmss().and_then(|key| key.verify(message, signature)),
         };
+        // `None` means a malformed signature, which is reported like a wrong one.
         if is_valid == Some(true) { Ok(()) } else { Err(ReturnCode::SIGNATURE_INVALID.into()) }
     }
 
@@ -101,11 +105,12 @@ impl HashBasedPublic {
     }
 }
 
-/// Returns the hash-based key type with an object identifier in dotted form.
+/// Looks up a hash-based key type by its object identifier in dotted form.
 pub(crate) fn key_type_from_oid(dotted: &str) -> Option<KeyType> {
     [KeyType::Hss, KeyType::Xmss, KeyType::XmssMt].into_iter().find(|key_type| oid(*key_type) == dotted)
 }
 
+/// Returns the dotted object identifier of a hash-based key type. The fallback arm is for `KeyType::Xmss`.
 const fn oid(key_type: KeyType) -> &'static str {
     match key_type {
         KeyType::Hss => "1.2.840.113549.1.9.16.3.17",
@@ -119,12 +124,12 @@ pub(crate) struct HashBased;
 
 impl AlgorithmFamily for HashBased {
     fn verify(&self, op: &Operation<'_>, input: Input<'_>, signature: &[u8]) -> Result<()> {
-        self.check(StreamKind::Verify, op)?;
+        self.check_stream(StreamKind::Verify, op)?;
         let Key::HashBasedPublic(key) = op.key else { return Err(op.wrong_key()) };
         key.verify(input.bytes(), signature)
     }
 
-    fn check(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
+    fn check_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<()> {
         op.check_no_params()?;
         match (kind, op.key) {
             (StreamKind::Verify, Key::HashBasedPublic(key)) if op.spec.key_type == Some(key.key_type) => {
@@ -134,7 +139,8 @@ impl AlgorithmFamily for HashBased {
         }
     }
 
-    /// The whole message must be buffered. Its hash starts with fields of the signature, which arrives last.
+    /// Allows buffering the whole message. The message can't be hashed as it arrives, because the hash input
+    /// starts with fields of the signature, and the signature arrives last.
     fn max_buffered_len(&self, _spec: &MechanismSpec) -> usize {
         limits::MAX_DATA
     }

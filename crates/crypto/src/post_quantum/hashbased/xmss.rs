@@ -2,10 +2,13 @@
 //!
 //! XMSS is one Merkle tree whose leaves are the public keys of WOTS+ one-time signatures. XMSS^MT has several
 //! layers of such trees, and each tree signs the root of a tree in the layer below.
+//!
+//! A WOTS+ signature splits a hash and a checksum into digits. For each digit, the signature reveals one
+//! value of a hash chain, and the ends of all chains form the one-time public key.
 
 use super::{Hasher, Reader};
 
-/// The Winternitz parameter w: the number of values of a digit. All parameter sets have digits of four bits.
+/// The Winternitz parameter w, which is the base of the digits. All parameter sets have digits of four bits.
 const W: u16 = 16;
 /// The number of digits in a WOTS+ checksum, which is the same for all supported hash lengths.
 const CHECKSUM_DIGITS: usize = 3;
@@ -20,12 +23,27 @@ const HASHERS: [Hasher; 7] = [
     Hasher::Shake256 { len: 32 },
     Hasher::Shake256 { len: 24 },
 ];
-/// The height and the number of layers of each XMSS parameter set of one hash function, in registry order.
-const XMSS_SHAPES: &[(u32, u32)] = &[(10, 1), (16, 1), (20, 1)];
-/// The total height and the number of layers of each XMSS^MT parameter set of one hash function, in registry
-/// order.
-const XMSS_MT_SHAPES: &[(u32, u32)] =
-    &[(20, 2), (20, 4), (40, 2), (40, 4), (40, 8), (60, 3), (60, 6), (60, 12)];
+/// The shapes that XMSS offers for each hash function, in registry order.
+const XMSS_SHAPES: &[Shape] =
+    &[Shape { height: 10, layers: 1 }, Shape { height: 16, layers: 1 }, Shape { height: 20, layers: 1 }];
+/// The shapes that XMSS^MT offers for each hash function, in registry order.
+const XMSS_MT_SHAPES: &[Shape] = &[
+    Shape { height: 20, layers: 2 },
+    Shape { height: 20, layers: 4 },
+    Shape { height: 40, layers: 2 },
+    Shape { height: 40, layers: 4 },
+    Shape { height: 40, layers: 8 },
+    Shape { height: 60, layers: 3 },
+    Shape { height: 60, layers: 6 },
+    Shape { height: 60, layers: 12 },
+];
+
+/// The number of layers of trees in a parameter set, and their total height.
+#[derive(Clone, Copy)]
+struct Shape {
+    height: u32,
+    layers: u32,
+}
 
 /// An XMSS or XMSS^MT public key.
 pub(super) struct Xmss<'a> {
@@ -47,11 +65,12 @@ impl<'a> Xmss<'a> {
         let mut reader = Reader(bytes);
         let parameter_set = reader.u32()?;
 
-        // The registry numbers start at 1, and list all shapes for one hash function after another.
+        // The registry starts at 1, and lists all shapes for the first hash function, then all shapes for the
+        // second, and so on. Dividing by the number of shapes thus separates the hash from the shape.
         let index = parameter_set.checked_sub(1)? as usize;
         let shapes = if multi_tree { XMSS_MT_SHAPES } else { XMSS_SHAPES };
         let hasher = *HASHERS.get(index / shapes.len())?;
-        let (height, layers) = shapes[index % shapes.len()];
+        let Shape { height, layers } = shapes[index % shapes.len()];
 
         let root = reader.take(hasher.len())?;
         let seed = reader.take(hasher.len())?;
@@ -67,6 +86,8 @@ impl<'a> Xmss<'a> {
         let n = self.hasher.len();
         let mut reader = Reader(signature);
 
+        // The signature starts with the index of its leaf. XMSS always uses 4 bytes for the index, and
+        // XMSS^MT uses as few bytes as the total height allows.
         let index_len = if self.layers == 1 { 4 } else { self.height.div_ceil(8) as usize };
         let index = reader.take(index_len)?.iter().fold(0_u64, |index, byte| index << 8 | u64::from(*byte));
         if index >> self.height != 0 {
@@ -78,13 +99,15 @@ impl<'a> Xmss<'a> {
         padded_index[n - 8..].copy_from_slice(&index.to_be_bytes());
         let mut node = self.hash(Domain::Message, &[randomizer, self.root, &padded_index, message]);
 
-        // In each layer, the low bits of the index select a leaf, and the remaining bits select the tree.
+        // Recover one root in each layer, from the bottom up. Each root is the message that the next layer
+        // has signed. The low bits of the index select a leaf, and the remaining bits select the tree.
         let tree_height = self.height / self.layers;
         let mut tree = index;
         for layer in 0..self.layers {
             let leaf = (tree & ((1 << tree_height) - 1)) as u32;
             tree >>= tree_height;
 
+            // A hash of n bytes has 2n digits, and each digit has one chain value of n bytes.
             let chains = reader.take((2 * n + CHECKSUM_DIGITS) * n)?;
             let path = reader.take(tree_height as usize * n)?;
             node = self.recover_root(Address::new(layer, tree), leaf, chains, path, &node);
@@ -137,8 +160,8 @@ impl<'a> Xmss<'a> {
         let mut value = start.to_vec();
         for step in digit..W - 1 {
             let address = address.chain_step(chain, u32::from(step));
-            let key = self.prf(address, 0);
-            let mask = self.prf(address, 1);
+            let key = self.prf(address, PrfOutput::Key);
+            let mask = self.prf(address, PrfOutput::FirstMask);
             value = self.hash(Domain::Chain, &[&key, &xor(&value, &mask)]);
         }
         value
@@ -153,7 +176,7 @@ impl<'a> Xmss<'a> {
                 .zip(nodes.chunks(2))
                 .map(|(index, pair)| match pair {
                     [left, right] => self.hash_nodes(address.node(height, index), left, right),
-                    // A last node without a sibling moves up unchanged.
+                    // With an odd number of nodes, the last node has no sibling and moves up unchanged.
                     unpaired => unpaired.concat(),
                 })
                 .collect();
@@ -164,13 +187,15 @@ impl<'a> Xmss<'a> {
 
     /// Computes the parent of two nodes (`RAND_HASH`, RFC 8391 algorithm 7).
     fn hash_nodes(&self, address: Address, left: &[u8], right: &[u8]) -> Vec<u8> {
-        let [key, left_mask, right_mask] = [0, 1, 2].map(|key_and_mask| self.prf(address, key_and_mask));
+        let key = self.prf(address, PrfOutput::Key);
+        let left_mask = self.prf(address, PrfOutput::FirstMask);
+        let right_mask = self.prf(address, PrfOutput::SecondMask);
         self.hash(Domain::Tree, &[&key, &xor(left, &left_mask), &xor(right, &right_mask)])
     }
 
-    /// Derives the key (`key_and_mask` is 0) or a bitmask (1 or 2) of the hash call at an address.
-    fn prf(&self, address: Address, key_and_mask: u32) -> Vec<u8> {
-        self.hash(Domain::Prf, &[self.seed, &address.with_word(7, key_and_mask).0])
+    /// Derives the key or a bitmask for the hash call at an address.
+    fn prf(&self, address: Address, output: PrfOutput) -> Vec<u8> {
+        self.hash(Domain::Prf, &[self.seed, &address.with_word(7, output as u32).0])
     }
 
     /// Hashes the parts after a domain separator. The separator is as long as the hash, but has only 4 bytes
@@ -193,8 +218,25 @@ enum Domain {
     Prf = 3,
 }
 
-/// The address that makes each hash call unique: eight big-endian words (RFC 8391 section 2.5). Word 3 is the
-/// type of the address, which determines the meaning of words 4 to 6.
+/// Selects which input of a hash call the PRF derives. RFC 8391 calls this field of an address `keyAndMask`.
+#[derive(Clone, Copy)]
+enum PrfOutput {
+    Key = 0,
+    FirstMask = 1,
+    SecondMask = 2,
+}
+
+/// The address that makes each hash call unique. It has eight big-endian words (RFC 8391 section 2.5):
+///
+/// | word | one-time signature | L-tree | main tree |
+/// |---|---|---|---|
+/// | 0 | layer | layer | layer |
+/// | 1 and 2 | tree | tree | tree |
+/// | 3 | type 0 | type 1 | type 2 |
+/// | 4 | leaf | leaf | zero |
+/// | 5 | chain | node height | node height |
+/// | 6 | step | node index | node index |
+/// | 7 | [`PrfOutput`] | [`PrfOutput`] | [`PrfOutput`] |
 #[derive(Clone, Copy)]
 struct Address([u8; 32]);
 

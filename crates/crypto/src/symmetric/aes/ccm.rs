@@ -1,15 +1,16 @@
-//! AES-CCM (NIST SP 800-38C, RFC 3610). The MAC covers the length of the data, so CCM needs all data at once.
+//! AES-CCM (NIST SP 800-38C, RFC 3610). The MAC's input starts with the length of the data, so this module
+//! processes all data at once.
 
 use strongroom_model::{Blob, Params, Result};
 
-use super::{Action, check_key};
+use super::{Action, check_key_len};
 use crate::ffi::cipher::ccm::Ccm;
 use crate::operations::family::bad_params;
 
 /// Encrypts or decrypts with CCM. The MAC follows the ciphertext, and decryption returns no data unless the
 /// MAC is correct.
 pub(super) fn run(action: Action, key: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
-    check_key(action, key)?;
+    check_key_len(action, key)?;
     let params = CcmParams::new(params)?;
     let len = params.plaintext_len(action, data.len())?;
     let ccm = Ccm { key, nonce: params.nonce, aad: params.aad };
@@ -17,13 +18,13 @@ pub(super) fn run(action: Action, key: &[u8], params: &Params, data: &[u8]) -> R
     if action.encrypts() {
         let mut out = Blob::zeroed(len + params.mac_len);
         let (ciphertext, mac) = out.split_at_mut(len);
-        ccm.seal(data, ciphertext, mac).map_err(|_| action.bad_length("too much data for CCM"))?;
+        ccm.seal(data, ciphertext, mac).map_err(|_| action.length_error("too much data for CCM"))?;
         return Ok(out);
     }
 
     let (ciphertext, mac) = data.split_at(len);
     let mut plain = Blob::zeroed(len);
-    ccm.open(ciphertext, mac, &mut plain).map_err(|_| action.corrupt())?;
+    ccm.open(ciphertext, mac, &mut plain).map_err(|_| action.integrity_error())?;
     Ok(plain)
 }
 
@@ -55,8 +56,9 @@ impl<'a> CcmParams<'a> {
         Ok(Self { declared_len: *data_len, nonce, aad, mac_len: usize::from(*mac_len) })
     }
 
-    /// Returns the length of the plaintext for an input of `input_len` bytes. That length must equal the
-    /// declared length, except when wrapping or unwrapping a key.
+    /// Returns the length of the plaintext for an input of `input_len` bytes. When encrypting or decrypting,
+    /// the result must equal the declared length. When wrapping or unwrapping a key, the declared length is
+    /// ignored.
     fn plaintext_len(&self, action: Action, input_len: usize) -> Result<usize> {
         let len = if action.encrypts() { Some(input_len) } else { input_len.checked_sub(self.mac_len) };
         let is_key_wrapping = matches!(action, Action::Wrap | Action::Unwrap);
@@ -68,13 +70,14 @@ impl<'a> CcmParams<'a> {
             return Ok(len);
         }
 
-        Err(action.bad_length(format!(
+        Err(action.length_error(format!(
             "the data has {input_len} bytes, but ulDataLen is {} and the MAC has {}",
             self.declared_len, self.mac_len
         )))
     }
 
-    /// Returns whether CCM's length field can hold `len`. The field and the nonce share 15 bytes.
+    /// Returns whether CCM's length field can hold `len`. The length field and the nonce have 15 bytes
+    /// together, so a longer nonce allows less data.
     fn fits_length_field(&self, len: usize) -> bool {
         let bits = 8 * (15 - self.nonce.len()) as u32;
         bits >= usize::BITS || len >> bits == 0

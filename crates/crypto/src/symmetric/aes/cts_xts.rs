@@ -1,16 +1,17 @@
 //! The AES modes with ciphertext stealing: CBC-CS1 (addendum to NIST SP 800-38A) and XTS (IEEE 1619, NIST SP
 //! 800-38E).
 //!
-//! If the last block is incomplete, these modes fill it with ciphertext from the block before. A stream
-//! therefore holds back the end of its data until it finishes.
+//! If the last block is incomplete, these modes fill it with ciphertext that they "steal" from the previous
+//! block. A stream can't know which block is the last, so it holds back the end of its data until it
+//! finishes.
 
 use strongroom_model::algorithm_sizes::MAX_DATA_UNIT;
 use strongroom_model::{Algorithm, Blob, MechanismSpec, Params, Result};
 use zeroize::Zeroizing;
 
-use super::stream::check_iv_len;
-use super::{Action, check_key, library_error};
-use crate::ffi::cipher::{BLOCK_LEN, BlockCipher, Cipher, Mode};
+use super::stream::validated_iv;
+use super::{Action, check_key_len, library_error};
+use crate::ffi::cipher::{BLOCK_LEN, BlockCipher, Cipher, Direction, Mode};
 use crate::operations::family::bad_params;
 use crate::operations::stream::Multipart;
 
@@ -38,12 +39,12 @@ impl CtsXtsStream {
         let Params::Iv(iv) = params else {
             return Err(bad_params(format!("{} takes an initialization vector", spec.name)));
         };
-        let iv = check_iv_len(iv, BLOCK_LEN)?;
+        let iv = validated_iv(iv, BLOCK_LEN)?;
 
         let mode = if spec.algorithm == Algorithm::AesXts {
             StealingMode::Xts(Xts::new(action, key, iv)?)
         } else {
-            check_key(action, key)?;
+            check_key_len(action, key)?;
             StealingMode::Cts(Cts::new(action, key, iv)?)
         };
         Ok(Self { action, mode, held: Blob::new(), total_len: 0 })
@@ -59,7 +60,7 @@ impl CtsXtsStream {
     /// Finishes the operation by processing the data that was held back.
     fn process_held(self) -> Result<Blob> {
         if self.held.len() < BLOCK_LEN {
-            return Err(self.action.bad_length("the mode takes a block of 16 bytes or more"));
+            return Err(self.action.length_error("the mode takes a block of 16 bytes or more"));
         }
 
         match self.mode {
@@ -74,14 +75,15 @@ impl Multipart for CtsXtsStream {
         self.total_len = self.total_len.saturating_add(data.len());
         if matches!(self.mode, StealingMode::Xts(_)) && self.total_len > MAX_DATA_UNIT {
             let message = format!("a data unit of AES-XTS has {MAX_DATA_UNIT} bytes at most");
-            return Err(self.action.bad_length(message));
+            return Err(self.action.length_error(message));
         }
 
         let mut input = std::mem::take(&mut self.held);
         input.extend(data);
 
-        // CTS holds back the last two blocks, because only the end shows whether the last block is
-        // incomplete. XTS holds back the last complete block, and any bytes after it.
+        // The data must be held back if stealing could still change it. CTS holds back the last 17 to 32
+        // bytes, and XTS the last 16 to 31 bytes. Both include the last complete block and any bytes after
+        // it.
         let min_held = if matches!(self.mode, StealingMode::Cts(_)) { BLOCK_LEN + 1 } else { BLOCK_LEN };
         let ready_len = input.len().saturating_sub(min_held) / BLOCK_LEN * BLOCK_LEN;
         self.held = Blob::from(&input[ready_len..]);
@@ -104,16 +106,17 @@ impl Multipart for CtsXtsStream {
 /// truncated to the same length.
 struct Cts {
     cbc: Cipher,
-    /// When decrypting, the plain block cipher that decrypts the last block without chaining.
+    /// The plain block cipher, which decrypts the last block without chaining. It's `None` when encrypting.
     block_decryptor: Option<BlockCipher>,
 }
 
 impl Cts {
     fn new(action: Action, key: &[u8], iv: &[u8]) -> Result<Self> {
-        let encrypts = action.encrypts();
-        let cbc = Cipher::new(Mode::Cbc, encrypts, key, iv).map_err(library_error)?;
-        let block_decryptor =
-            if encrypts { None } else { Some(BlockCipher::new(false, key).map_err(library_error)?) };
+        let cbc = Cipher::new(Mode::Cbc, action.direction(), key, iv).map_err(library_error)?;
+        let block_decryptor = match action.direction() {
+            Direction::Encrypt => None,
+            Direction::Decrypt => Some(BlockCipher::new(Direction::Decrypt, key).map_err(library_error)?),
+        };
         Ok(Self { cbc, block_decryptor })
     }
 
@@ -155,18 +158,20 @@ impl Cts {
     fn decrypt_partial(&mut self, decryptor: &BlockCipher, tail: &[u8], out: &mut [u8]) -> Result<()> {
         let (truncated, last) = tail.split_at(tail.len() - BLOCK_LEN);
 
-        // Without chaining, the last block decrypts to the zero-padded plaintext XOR the previous ciphertext
-        // block.
+        // Decrypt the last block without chaining. The result is the zero-padded last plaintext block, XORed
+        // with the previous ciphertext block as it was before truncation.
         let mut unchained = Zeroizing::new([0; BLOCK_LEN]);
         unchained.copy_from_slice(last);
         decryptor.apply(&mut unchained);
 
-        // Where the plaintext was padding, that result contains the missing bytes of the truncated block.
+        // In the positions of the zero padding, the result thus equals the bytes that were cut off the
+        // previous block. Those bytes complete that block, which can then be decrypted normally.
         let mut restored = Zeroizing::new([0; BLOCK_LEN]);
         restored[..truncated.len()].copy_from_slice(truncated);
         restored[truncated.len()..].copy_from_slice(&unchained[truncated.len()..]);
         self.process_blocks(&*restored, &mut out[..BLOCK_LEN])?;
 
+        // In the other positions, XORing with the truncated block yields the last bytes of plaintext.
         for (plain, (byte, mask)) in out[BLOCK_LEN..].iter_mut().zip(unchained.iter().zip(truncated)) {
             *plain = byte ^ mask;
         }
@@ -183,19 +188,19 @@ struct Xts {
 }
 
 impl Xts {
-    /// Starts the data unit with the number `data_unit`. The first half of `key` encrypts the data, and the
-    /// second half encrypts the number into the first tweak.
+    /// Starts a data unit, which is XTS's term for one message, such as a disk sector. `data_unit` is the
+    /// unit's number. The first half of `key` encrypts the data, and the second half encrypts that number
+    /// into the first tweak.
     fn new(action: Action, key: &[u8], data_unit: &[u8]) -> Result<Self> {
         let (data_key, tweak_key) = key.split_at(key.len() / 2);
-        check_key(action, data_key)?;
+        check_key_len(action, data_key)?;
 
         let mut tweak = [0; BLOCK_LEN];
         tweak.copy_from_slice(data_unit);
-        BlockCipher::new(true, tweak_key).map_err(library_error)?.apply(&mut tweak);
+        BlockCipher::new(Direction::Encrypt, tweak_key).map_err(library_error)?.apply(&mut tweak);
 
-        let encrypts = action.encrypts();
-        let ecb = Cipher::new(Mode::Ecb, encrypts, data_key, &[]).map_err(library_error)?;
-        Ok(Self { ecb, tweak: u128::from_le_bytes(tweak), encrypts })
+        let ecb = Cipher::new(Mode::Ecb, action.direction(), data_key, &[]).map_err(library_error)?;
+        Ok(Self { ecb, tweak: u128::from_le_bytes(tweak), encrypts: action.encrypts() })
     }
 
     fn process_blocks(&mut self, data: &[u8], out: &mut [u8]) -> Result<()> {
@@ -206,6 +211,7 @@ impl Xts {
 
             self.ecb.update(&masked, out).map_err(library_error)?;
 
+            // The output needs the same tweaks as the input, so the tweak is rewound for the second pass.
             self.tweak = first_tweak;
             self.xor_tweaks(out);
         }
@@ -231,19 +237,21 @@ impl Xts {
             return Ok(out);
         }
 
-        // Decryption undoes the two steps below in reverse order, so it swaps their tweaks.
+        // Stealing takes two block operations, each with its own tweak. Decryption undoes them in reverse
+        // order, so it swaps the two tweaks.
         let mut tweaks = [self.tweak, next_tweak(self.tweak)];
         if !self.encrypts {
             tweaks.reverse();
         }
 
-        // The start of the complete block's result becomes the incomplete last block of the output.
+        // First process the complete block. The start of its result becomes the incomplete last block of the
+        // output.
         let mut processed = Zeroizing::new([0; BLOCK_LEN]);
         self.tweak = tweaks[0];
         self.process_blocks(complete, &mut *processed)?;
         out[BLOCK_LEN..].copy_from_slice(&processed[..partial.len()]);
 
-        // The rest of that result fills up the incomplete input block.
+        // Then fill up the incomplete input block with the rest of that result, and process the filled block.
         let mut filled = Zeroizing::new([0; BLOCK_LEN]);
         filled[..partial.len()].copy_from_slice(partial);
         filled[partial.len()..].copy_from_slice(&processed[partial.len()..]);
@@ -253,7 +261,8 @@ impl Xts {
     }
 }
 
-/// Multiplies a tweak by the primitive element of GF(2^128), in constant time.
+/// Multiplies a tweak by the primitive element of GF(2^128), in constant time. 0x87 is the low byte of the
+/// field's reduction polynomial.
 const fn next_tweak(tweak: u128) -> u128 {
     (tweak << 1) ^ ((tweak >> 127) * 0x87)
 }

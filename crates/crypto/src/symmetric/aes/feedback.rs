@@ -4,9 +4,9 @@
 use strongroom_model::{Blob, Params, Result};
 use zeroize::Zeroizing;
 
-use super::stream::check_iv_len;
-use super::{Action, check_key, library_error};
-use crate::ffi::cipher::{BLOCK_LEN, BlockCipher};
+use super::stream::validated_iv;
+use super::{Action, check_key_len, library_error};
+use crate::ffi::cipher::{BLOCK_LEN, BlockCipher, Direction};
 use crate::operations::family::bad_params;
 use crate::operations::stream::Multipart;
 
@@ -21,19 +21,20 @@ pub(super) struct Cfb64 {
     register: [u8; BLOCK_LEN],
     /// The key stream of the current segment. Only the first `SEGMENT_LEN` bytes are used.
     key_stream: Zeroizing<[u8; BLOCK_LEN]>,
-    /// The number of bytes of the current segment that have been processed.
+    /// The number of bytes of the current segment that have been processed. It starts at `SEGMENT_LEN`, so
+    /// that the first byte of data starts a new segment.
     used: usize,
 }
 
 impl Cfb64 {
     pub(super) fn start(action: Action, key: &[u8], params: &Params) -> Result<Self> {
-        check_key(action, key)?;
+        check_key_len(action, key)?;
         let Params::Iv(iv) = params else { return Err(bad_params("AES-CFB takes an initialization vector")) };
         let mut register = [0; BLOCK_LEN];
-        register.copy_from_slice(check_iv_len(iv, BLOCK_LEN)?);
+        register.copy_from_slice(validated_iv(iv, BLOCK_LEN)?);
 
-        // CFB uses the block cipher's encryption in both directions.
-        let cipher = BlockCipher::new(true, key).map_err(library_error)?;
+        // CFB only generates a key stream with the block cipher, so even decryption uses AES encryption.
+        let cipher = BlockCipher::new(Direction::Encrypt, key).map_err(library_error)?;
         let key_stream = Zeroizing::new([0; BLOCK_LEN]);
         Ok(Self { cipher, encrypts: action.encrypts(), register, key_stream, used: SEGMENT_LEN })
     }

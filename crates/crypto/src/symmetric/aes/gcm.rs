@@ -1,10 +1,10 @@
-//! The parameters of AES-GCM (NIST SP 800-38D), IVs that the HSM generates, and decryption with verification
-//! of the tag.
+//! AES-GCM (NIST SP 800-38D): validates the parameters, generates an IV if the caller passes none, and
+//! decrypts. [`AesStream`] does the encryption.
 
 use strongroom_model::algorithm_sizes::{GENERATED_IV, MAX_IV};
 use strongroom_model::{Blob, Error, MechanismSpec, MechanismType, Params, Result, leniency};
 
-use super::{Action, AesStream, check_key, library_error};
+use super::{Action, AesStream, check_key_len, library_error};
 use crate::ffi::cipher::{Cipher, Mode};
 use crate::operations::family::bad_params;
 use crate::random;
@@ -34,16 +34,16 @@ impl<'a> GcmParams<'a> {
 
     /// Creates a cipher with these parameters, and feeds it the additional data.
     pub(super) fn start_cipher(&self, action: Action, key: &[u8]) -> Result<Cipher> {
-        let mut cipher = Cipher::new(Mode::Gcm, action.encrypts(), key, self.iv).map_err(library_error)?;
-        cipher.aad(self.aad).map_err(library_error)?;
+        let mut cipher = Cipher::new(Mode::Gcm, action.direction(), key, self.iv).map_err(library_error)?;
+        cipher.add_aad(self.aad).map_err(library_error)?;
         Ok(cipher)
     }
 }
 
 /// Encrypts or decrypts all data of a single-part operation.
 ///
-/// If the parameters have no IV, encryption generates an IV and puts it before the ciphertext, where
-/// decryption finds it. `CKM_CLOUDHSM_AES_GCM` always works this way.
+/// If the IV in the parameters is empty, encryption generates an IV and prepends it to the ciphertext, and
+/// decryption reads the IV from the start of the data. `CKM_CLOUDHSM_AES_GCM` requires an empty IV.
 pub(super) fn run(
     action: Action,
     key: &[u8],
@@ -64,6 +64,7 @@ pub(super) fn run(
     }
 
     if action.encrypts() {
+        // The output starts with the generated IV.
         let mut out = random::blob(GENERATED_IV);
         let params = Params::Gcm { iv: out.clone(), aad: aad.clone(), tag_bits: *tag_bits };
         out.extend(&AesStream::start(action, key, spec, &params)?.run(data)?);
@@ -72,21 +73,21 @@ pub(super) fn run(
 
     let (iv, ciphertext) = data
         .split_at_checked(GENERATED_IV)
-        .ok_or_else(|| action.bad_length("the data is shorter than an IV"))?;
+        .ok_or_else(|| action.length_error("the data is shorter than an IV"))?;
     let params = Params::Gcm { iv: Blob::from(iv), aad: aad.clone(), tag_bits: *tag_bits };
     decrypt(action, key, &params, ciphertext.into())
 }
 
-/// Decrypts `data`, which ends with the tag, in place. The parameters must contain the IV.
+/// Decrypts `data` in place, and verifies the tag at its end. The parameters must contain the IV.
 pub(super) fn decrypt(action: Action, key: &[u8], params: &Params, data: Blob) -> Result<Blob> {
-    check_key(action, key)?;
+    check_key_len(action, key)?;
     let params = GcmParams::new(params)?;
     let cipher = params.start_cipher(action, key)?;
     decrypt_and_verify(action, cipher, params.tag_len, data)
 }
 
-/// Decrypts `data`, which ends with the tag, with a cipher that has already processed the additional data.
-/// Returns the plaintext only if the tag is correct.
+/// Decrypts `data` in place, and returns the plaintext only if the tag at the end of `data` is correct.
+/// `cipher` must already have processed the additional data.
 pub(super) fn decrypt_and_verify(
     action: Action,
     mut cipher: Cipher,
@@ -94,12 +95,14 @@ pub(super) fn decrypt_and_verify(
     mut data: Blob,
 ) -> Result<Blob> {
     let Some(len) = data.len().checked_sub(tag_len) else {
-        return Err(action.bad_length(format!("{} bytes are too few for a GCM tag of {tag_len}", data.len())));
+        return Err(
+            action.length_error(format!("{} bytes are too few for a GCM tag of {tag_len}", data.len()))
+        );
     };
 
     let (ciphertext, tag) = data.split_at_mut(len);
-    cipher.update_in_place(ciphertext).map_err(|_| action.bad_length("too much data for GCM"))?;
-    cipher.check_tag(tag).map_err(|_| action.corrupt())?;
+    cipher.update_in_place(ciphertext).map_err(|_| action.length_error("too much data for GCM"))?;
+    cipher.check_tag(tag).map_err(|_| action.integrity_error())?;
 
     data.truncate(len);
     Ok(data)

@@ -1,17 +1,20 @@
-//! AES-GCM in the caller's buffer, which avoids zeroing and later wiping a second buffer for the output.
+//! Runs AES-GCM in the caller's buffer. That saves allocating, zeroing and later wiping a second buffer for
+//! the output.
 
 use strongroom_model::{Blob, MechanismType, Params, Result};
 
-use super::{Action, MAX_TAG_LEN, check_key, gcm, library_error, run};
+use super::{Action, MAX_TAG_LEN, check_key_len, gcm, library_error, run};
 use crate::operations::family::Operation;
 
-/// Encrypts or decrypts like [`run`], but reuses the buffer of `data` if possible. That requires
-/// `CKM_AES_GCM` with an IV from the caller and, for encryption, enough spare capacity for the tag.
+/// Encrypts or decrypts like [`run`], but reuses the buffer of `data` for `CKM_AES_GCM` with an IV from the
+/// caller. Encryption also needs enough spare capacity in `data` for the tag. In all other cases, this
+/// function falls back to [`run`].
 pub(super) fn run_owned(action: Action, op: &Operation<'_>, mut data: Blob) -> Result<Blob> {
     let key = &op.secret()?.value;
     let is_gcm_with_iv = op.spec.kind == MechanismType::AES_GCM
         && matches!(op.params, Params::Gcm { iv, .. } if !iv.is_empty());
-    if !is_gcm_with_iv || (action.encrypts() && data.spare_capacity() < MAX_TAG_LEN) {
+    let needs_more_capacity = action.encrypts() && data.spare_capacity() < MAX_TAG_LEN;
+    if !is_gcm_with_iv || needs_more_capacity {
         return run(action, key, op.spec, op.params, &data);
     }
 
@@ -19,7 +22,7 @@ pub(super) fn run_owned(action: Action, op: &Operation<'_>, mut data: Blob) -> R
         return gcm::decrypt(action, key, op.params, data);
     }
 
-    check_key(action, key)?;
+    check_key_len(action, key)?;
     let params = gcm::GcmParams::new(op.params)?;
     let mut cipher = params.start_cipher(action, key)?;
     cipher.update_in_place(&mut data).map_err(library_error)?;

@@ -1,15 +1,18 @@
 //! AES key wrap (KW, RFC 3394) and key wrap with padding (KWP, RFC 5649), which NIST SP 800-38F also
 //! specifies.
 //!
-//! Both are built on AWS-LC's plain block cipher, because PKCS#11 lets the caller choose the initial value,
-//! and AWS-LC's own KWP has no parameter for that. A semiblock is half of an AES block, 8 bytes.
+//! Both modes work on semiblocks, which are half an AES block, or 8 bytes. Wrapping prepends an initial value
+//! to the plaintext. Unwrapping verifies that value, so it's also called the integrity check value (ICV).
+//!
+//! This module builds both modes on AWS-LC's plain block cipher, because PKCS#11 lets the caller choose the
+//! initial value, and AWS-LC's own KWP has no parameter for it.
 
 use strongroom_model::algorithm_sizes::SEMIBLOCK;
 use strongroom_model::{Blob, Params, Result};
 use subtle::{Choice, ConstantTimeEq, ConstantTimeGreater};
 use zeroize::Zeroizing;
 
-use super::{Action, check_key, library_error, padding};
+use super::{Action, check_key_len, library_error, padding};
 use crate::ffi::cipher::{BLOCK_LEN, BlockCipher};
 use crate::operations::family::bad_params;
 
@@ -29,7 +32,7 @@ pub(super) fn kw(action: Action, key: &[u8], params: &Params, data: &[u8]) -> Re
 
     let min_len = if action.encrypts() { 2 * SEMIBLOCK } else { 3 * SEMIBLOCK };
     if data.len() < min_len || !data.len().is_multiple_of(SEMIBLOCK) {
-        return Err(action.bad_length(format!(
+        return Err(action.length_error(format!(
             "AES key wrap takes {min_len} bytes or more, in steps of 8, not {}",
             data.len()
         )));
@@ -46,7 +49,7 @@ pub(super) fn kw(action: Action, key: &[u8], params: &Params, data: &[u8]) -> Re
     let mut semiblocks = Blob::from(data);
     let recovered_icv = unwrap_semiblocks(&cipher, &mut semiblocks);
     if !bool::from(recovered_icv.ct_eq(&icv)) {
-        return Err(action.corrupt());
+        return Err(action.integrity_error());
     }
     Ok(Blob::from(&semiblocks[SEMIBLOCK..]))
 }
@@ -56,17 +59,20 @@ pub(super) fn kw(action: Action, key: &[u8], params: &Params, data: &[u8]) -> Re
 pub(super) fn kw_zero_padded(key: &[u8], params: &Params, plain: &[u8]) -> Result<Blob> {
     if plain.len() <= SEMIBLOCK {
         let message = format!("AES key wrap takes keys of 9 bytes or more, not {}", plain.len());
-        return Err(Action::Wrap.bad_length(message));
+        return Err(Action::Wrap.length_error(message));
     }
     kw(Action::Wrap, key, params, &padding::with_zeros(plain, SEMIBLOCK))
 }
 
 /// Wraps or unwraps with KW and PKCS#7 padding to whole semiblocks (PKCS#11 3.2, `CKM_AES_KEY_WRAP_PKCS7`).
-/// The plaintext must have at least 8 bytes, because KW needs two semiblocks.
+/// The plaintext must have at least 8 bytes, so that the padding extends it to the two semiblocks that KW
+/// needs.
 pub(super) fn kw_pkcs7(action: Action, key: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
     if action.encrypts() {
         if data.len() < SEMIBLOCK {
-            return Err(action.bad_length(format!("AES key wrap takes 8 bytes or more, not {}", data.len())));
+            return Err(
+                action.length_error(format!("AES key wrap takes 8 bytes or more, not {}", data.len()))
+            );
         }
         let (padding, padding_len) = padding::pad(data.len(), SEMIBLOCK);
         let mut padded = Blob::from(data);
@@ -76,13 +82,13 @@ pub(super) fn kw_pkcs7(action: Action, key: &[u8], params: &Params, data: &[u8])
 
     let mut padded = kw(action, key, params, data)?;
     let last_start = padded.len() - SEMIBLOCK;
-    let last_len = padding::unpad(&padded[last_start..]).ok_or_else(|| action.corrupt())?;
+    let last_len = padding::unpad(&padded[last_start..]).ok_or_else(|| action.integrity_error())?;
     padded.truncate(last_start + last_len);
     Ok(padded)
 }
 
-/// Checks that the caller passes either no initial value or the default one, as CloudHSM's own mechanisms
-/// require (AWS CloudHSM User Guide, "AES key wrapping in AWS CloudHSM":
+/// Checks that the caller passes either no initial value or the default one, as CloudHSM's vendor-defined
+/// mechanisms require (AWS CloudHSM User Guide, "AES key wrapping in AWS CloudHSM":
 /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-aes-key-wrapping.html>).
 pub(super) fn check_default_icv(params: &Params) -> Result<()> {
     match params {
@@ -109,7 +115,7 @@ pub(super) fn kwp(action: Action, key: &[u8], params: &Params, data: &[u8]) -> R
 fn kwp_wrap(action: Action, cipher: &BlockCipher, icv: [u8; 4], plain: &[u8]) -> Result<Blob> {
     let Ok(len @ 1..) = u32::try_from(plain.len()) else {
         let message = format!("AES key wrap with padding takes 1 to 2^32-1 bytes, not {}", plain.len());
-        return Err(action.bad_length(message));
+        return Err(action.length_error(message));
     };
 
     let mut out = Blob::zeroed(SEMIBLOCK + plain.len().next_multiple_of(SEMIBLOCK));
@@ -123,7 +129,7 @@ fn kwp_wrap(action: Action, cipher: &BlockCipher, icv: [u8; 4], plain: &[u8]) ->
 
 fn kwp_unwrap(action: Action, cipher: &BlockCipher, icv: [u8; 4], wrapped: &[u8]) -> Result<Blob> {
     if wrapped.len() < BLOCK_LEN || !wrapped.len().is_multiple_of(SEMIBLOCK) {
-        return Err(action.bad_length(format!(
+        return Err(action.length_error(format!(
             "AES key wrap with padding yields 16 bytes or more, in steps of 8, not {}",
             wrapped.len()
         )));
@@ -133,18 +139,20 @@ fn kwp_unwrap(action: Action, cipher: &BlockCipher, icv: [u8; 4], wrapped: &[u8]
     let header = unwrap_semiblocks(cipher, &mut semiblocks);
 
     let padded = &semiblocks[SEMIBLOCK..];
-    let len = kwp_plaintext_len(&header, icv, padded).ok_or_else(|| action.corrupt())?;
+    let len = kwp_plaintext_len(&header, icv, padded).ok_or_else(|| action.integrity_error())?;
     Ok(Blob::from(&padded[..len]))
 }
 
-/// Returns the length of the plaintext if the initial value and the length in `header` and the zero padding
-/// are all valid (RFC 5649 section 3). Neither the result nor the timing reveals which check has failed.
+/// Validates an unwrapped KWP message, and returns the length of its plaintext (RFC 5649 section 3).
+///
+/// `header` must consist of `icv` and a length that fits `padded`, and the padding must be zeros. Neither the
+/// result nor the timing reveals which of these checks has failed.
 fn kwp_plaintext_len(header: &[u8; SEMIBLOCK], icv: [u8; 4], padded: &[u8]) -> Option<usize> {
     let mut len = [0; 4];
     len.copy_from_slice(&header[4..]);
     let len = u32::from_be_bytes(len);
 
-    // `padded` has at least one semiblock, and its last semiblock must contain 1 to 8 bytes of plaintext.
+    // The padding has at most 7 bytes, so the length must end within the last semiblock of `padded`.
     let max_len = u32::try_from(padded.len()).ok()?;
     let min_len = max_len - SEMIBLOCK as u32 + 1;
     let mut is_valid: Choice = header[..4].ct_eq(&icv) & !len.ct_gt(&max_len) & !min_len.ct_gt(&len);
@@ -158,8 +166,8 @@ fn kwp_plaintext_len(header: &[u8; SEMIBLOCK], icv: [u8; 4], padded: &[u8]) -> O
 }
 
 fn block_cipher(action: Action, key: &[u8]) -> Result<BlockCipher> {
-    check_key(action, key)?;
-    BlockCipher::new(action.encrypts(), key).map_err(library_error)
+    check_key_len(action, key)?;
+    BlockCipher::new(action.direction(), key).map_err(library_error)
 }
 
 /// Returns the caller's initial value, or `default` if there are no parameters.
@@ -177,7 +185,8 @@ fn initial_value<const N: usize>(params: &Params, default: [u8; N]) -> Result<[u
 fn wrap_semiblocks(cipher: &BlockCipher, semiblocks: &mut [u8]) {
     let mut block = Zeroizing::new([0; BLOCK_LEN]);
 
-    // KWP encrypts two semiblocks directly as one AES block (RFC 5649 section 4.1).
+    // With only one semiblock of data, KWP skips the rounds, and encrypts the initial value and the data as
+    // one AES block (RFC 5649 section 4.1). KW never has so little data.
     if semiblocks.len() == BLOCK_LEN {
         block.copy_from_slice(semiblocks);
         cipher.apply(&mut block);
@@ -185,7 +194,8 @@ fn wrap_semiblocks(cipher: &BlockCipher, semiblocks: &mut [u8]) {
         return;
     }
 
-    // The first half of `block` is the integrity register, which RFC 3394 calls A.
+    // Throughout the rounds, the first half of `block` holds the integrity register (A in RFC 3394), and the
+    // second half holds the current semiblock.
     let (first, rest) = semiblocks.split_at_mut(SEMIBLOCK);
     block[..SEMIBLOCK].copy_from_slice(first);
     let mut step: u64 = 0;
@@ -209,6 +219,7 @@ fn unwrap_semiblocks(cipher: &BlockCipher, semiblocks: &mut [u8]) -> Zeroizing<[
     let (first, rest) = semiblocks.split_at_mut(SEMIBLOCK);
     block[..SEMIBLOCK].copy_from_slice(first);
 
+    // As in wrapping, KWP handles a single semiblock of data as one AES block, without the rounds.
     if rest.len() == SEMIBLOCK {
         block[SEMIBLOCK..].copy_from_slice(rest);
         cipher.apply(&mut block);

@@ -1,4 +1,5 @@
-//! AES encryption and key wrapping. DES shares the code for ECB and CBC mode.
+//! AES encryption and key wrapping. The functions of this module also accept the DES mechanisms for ECB and
+//! CBC mode, which differ only in the block cipher.
 //!
 //! The modes follow the AES sections of PKCS#11 3.2, and these standards:
 //!
@@ -33,6 +34,7 @@ use ccm::CcmParams;
 use cts_xts::CtsXtsStream;
 use feedback::Cfb64;
 
+pub use crate::ffi::cipher::Direction;
 pub use stream::AesStream;
 
 /// The maximum length of a GCM tag or a CCM MAC in bytes.
@@ -62,9 +64,9 @@ impl AlgorithmFamily for Aes {
         wrap(&op.secret()?.value, op.spec, op.params, plain)
     }
 
-    fn unwrap(&self, op: &Operation<'_>, wrapped: &[u8], lengths: &[usize]) -> Result<Blob> {
+    fn unwrap(&self, op: &Operation<'_>, wrapped: &[u8], allowed_lens: &[usize]) -> Result<Blob> {
         let key = unwrap(&op.secret()?.value, op.spec, op.params, wrapped)?;
-        Ok(strip_zero_padding(op.spec, key, lengths))
+        Ok(strip_zero_padding(op.spec, key, allowed_lens))
     }
 
     fn generate_secret(&self, keygen: &KeyGeneration<'_>, value_len: usize) -> Result<Blob> {
@@ -83,7 +85,7 @@ impl AlgorithmFamily for Aes {
         Ok(random::blob(value_len))
     }
 
-    fn open(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
+    fn open_stream(&self, kind: StreamKind, op: &Operation<'_>) -> Result<Box<dyn Multipart>> {
         let key = &op.secret()?.value;
         let action = if kind == StreamKind::Encrypt { Action::Encrypt } else { Action::Decrypt };
 
@@ -93,7 +95,8 @@ impl AlgorithmFamily for Aes {
             }
             Algorithm::AesCfb64 => Box::new(Cfb64::start(action, key, op.params)?),
             Algorithm::AesCcm => {
-                check_key(action, key)?;
+                // CCM needs all data at once, so the key and the parameters are only validated here.
+                check_key_len(action, key)?;
                 CcmParams::new(op.params)?;
                 buffered(kind, op, limits::MAX_DATA + MAX_TAG_LEN)
             }
@@ -161,6 +164,7 @@ fn run(action: Action, key: &[u8], spec: &MechanismSpec, params: &Params, data: 
     }
 
     match spec.algorithm {
+        // The standard KW mechanism pads a key with zeros to whole semiblocks. CloudHSM's variant doesn't.
         Algorithm::AesKw if action == Action::Wrap && !is_cloudhsm_wrap(spec.kind) => {
             key_wrap::kw_zero_padded(key, params, data)
         }
@@ -189,16 +193,18 @@ const fn zero_padding_block_len(spec: &MechanismSpec) -> Option<usize> {
     }
 }
 
-/// Removes the zero padding from an unwrapped key. Zero padding doesn't encode its length, so the key is
-/// truncated to the first of the expected `lengths` that leaves less than a block of zeros. If there is no
-/// such length, or if the key already has an expected length, the key is returned unchanged.
-pub(crate) fn strip_zero_padding(spec: &MechanismSpec, mut key: Blob, lengths: &[usize]) -> Blob {
+/// Removes the zero padding from an unwrapped key.
+///
+/// Zero padding doesn't encode its own length, so the key's length is inferred from `allowed_lens`. The
+/// function picks the first allowed length that cuts off only zeros, and less than a whole block. The key is
+/// returned unchanged if it already has an allowed length, or if no length fits.
+pub(crate) fn strip_zero_padding(spec: &MechanismSpec, mut key: Blob, allowed_lens: &[usize]) -> Blob {
     let Some(block_len) = zero_padding_block_len(spec) else { return key };
-    if lengths.contains(&key.len()) {
+    if allowed_lens.contains(&key.len()) {
         return key;
     }
 
-    for &len in lengths {
+    for &len in allowed_lens {
         if let Some(padding) = key.get(len..)
             && padding.len() < block_len
             && padding.iter().all(|byte| *byte == 0)
@@ -234,8 +240,12 @@ impl Action {
         matches!(self, Self::Encrypt | Self::Wrap)
     }
 
+    const fn direction(self) -> Direction {
+        if self.encrypts() { Direction::Encrypt } else { Direction::Decrypt }
+    }
+
     /// Returns the error for input whose length the mode doesn't accept.
-    fn bad_length(self, message: impl Into<String>) -> Error {
+    fn length_error(self, message: impl Into<String>) -> Error {
         let code = match self {
             Self::Encrypt => ReturnCode::DATA_LEN_RANGE,
             Self::Decrypt => ReturnCode::ENCRYPTED_DATA_LEN_RANGE,
@@ -245,9 +255,9 @@ impl Action {
         Error::new(code, message)
     }
 
-    /// Returns the error for a wrong tag, invalid padding or a failed integrity check. All three cases get
-    /// the same error, because distinguishable errors would enable padding-oracle attacks.
-    fn corrupt(self) -> Error {
+    /// Returns the error for a wrong tag, invalid padding or a failed integrity check. All three cases share
+    /// one error, because distinguishable errors would enable padding-oracle attacks.
+    fn integrity_error(self) -> Error {
         match self {
             Self::Wrap | Self::Unwrap => Error::new(
                 ReturnCode::WRAPPED_KEY_INVALID,
@@ -261,7 +271,7 @@ impl Action {
     }
 }
 
-fn check_key(action: Action, key: &[u8]) -> Result<()> {
+fn check_key_len(action: Action, key: &[u8]) -> Result<()> {
     if matches!(key.len(), 16 | 24 | 32) {
         return Ok(());
     }

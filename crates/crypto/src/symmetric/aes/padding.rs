@@ -6,8 +6,8 @@ use subtle::{ConditionallySelectable, ConstantTimeEq, ConstantTimeGreater};
 
 use crate::ffi::cipher::BLOCK_LEN;
 
-/// Returns the PKCS#7 padding for a message of `len` bytes, as a buffer and the number of its bytes to
-/// append. `block_len` must not exceed 16.
+/// Returns the PKCS#7 padding for a message of `len` bytes, as a buffer and a length. The caller appends that
+/// many bytes of the buffer to the message. `block_len` must not exceed 16.
 pub(super) fn pad(len: usize, block_len: usize) -> ([u8; BLOCK_LEN], usize) {
     let padding_len = block_len - len % block_len;
     ([padding_len as u8; BLOCK_LEN], padding_len)
@@ -19,6 +19,8 @@ pub(super) fn unpad(block: &[u8]) -> Option<usize> {
     let block_len = u8::try_from(block.len()).ok()?;
     let padding_len = *block.last()?;
 
+    // Valid padding is 1 to `block_len` bytes that each equal the padding's length. The loop examines every
+    // byte of the block, so that its timing doesn't reveal that length.
     let mut is_valid = padding_len.ct_gt(&0) & !padding_len.ct_gt(&block_len);
     for (from_end, byte) in block.iter().rev().enumerate() {
         let is_padding = padding_len.ct_gt(&(from_end as u8));

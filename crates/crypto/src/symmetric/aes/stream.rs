@@ -1,17 +1,18 @@
-//! Incremental encryption and decryption in the modes that AWS-LC's ciphers implement.
+//! Incremental encryption and decryption in the modes that AWS-LC implements: ECB, CBC, CTR, GCM, OFB and
+//! CFB. This file adds CBC's padding (CBC-PAD), the limit of CTR's counter, and the handling of GCM's tag.
 
 use strongroom_model::algorithm_sizes::DES_BLOCK;
 use strongroom_model::{Algorithm, Blob, Error, MechanismSpec, Params, Result, ReturnCode, leniency, limits};
 
 use super::gcm::{self, GcmParams};
-use super::{Action, check_key, library_error, padding};
+use super::{Action, check_key_len, library_error, padding};
 use crate::ffi::AwsLcError;
-use crate::ffi::cipher::{BLOCK_LEN, Cipher, Mode};
+use crate::ffi::cipher::{BLOCK_LEN, Cipher, Direction, Mode};
 use crate::operations::family::{bad_params, wrong_params};
 use crate::operations::stream::Multipart;
 
-/// An encryption or decryption whose data arrives in parts of any size. Single-part operations and DES also
-/// use this type.
+/// An encryption or decryption whose data arrives in parts of any size. Despite its name, this type also
+/// implements DES in ECB and CBC mode. Single-part operations use it too.
 ///
 /// GCM decryption releases no plaintext before the tag is verified, so it buffers up to [`limits::MAX_DATA`]
 /// bytes of ciphertext until [`Self::finish`].
@@ -62,20 +63,25 @@ impl AesStream {
     ///
     /// `MECHANISM_INVALID` if the mechanism needs all data at once (KW and KWP) or doesn't encrypt with AES,
     /// `KEY_SIZE_RANGE` or `MECHANISM_PARAM_INVALID`.
-    pub fn open(encrypt: bool, key: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
-        Self::start(if encrypt { Action::Encrypt } else { Action::Decrypt }, key, spec, params)
+    pub fn open(direction: Direction, key: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
+        let action = match direction {
+            Direction::Encrypt => Action::Encrypt,
+            Direction::Decrypt => Action::Decrypt,
+        };
+        Self::start(action, key, spec, params)
     }
 
     pub(super) fn start(action: Action, key: &[u8], spec: &MechanismSpec, params: &Params) -> Result<Self> {
+        // `check_key_len` knows only AES. The length of a DES key is checked when the cipher is created.
         if !is_des(spec.algorithm) {
-            check_key(action, key)?;
+            check_key_len(action, key)?;
         }
         if spec.algorithm == Algorithm::AesGcm {
             return Self::start_gcm(action, key, params);
         }
 
         let (mode, iv) = mode_and_iv(spec, params)?;
-        let cipher = Cipher::new(mode, action.encrypts(), key, iv).map_err(library_error)?;
+        let cipher = Cipher::new(mode, action.direction(), key, iv).map_err(library_error)?;
 
         let is_padded = matches!(spec.algorithm, Algorithm::AesCbcPad | Algorithm::DesCbcPad);
         let state = if let Params::Ctr { bits, block } = params {
@@ -170,7 +176,7 @@ impl AesStream {
             State::Unpadded | State::Pad | State::GcmEncrypt { .. } => self.cipher.update(data, out),
             State::Counter { remaining } => {
                 *remaining = remaining.checked_sub(data.len() as u128).ok_or_else(|| {
-                    self.action.bad_length("the counter would wrap around: use more bits or a lower start")
+                    self.action.length_error("the counter would wrap around: use more bits or a lower start")
                 })?;
                 self.cipher.update(data, out)
             }
@@ -178,37 +184,38 @@ impl AesStream {
             State::GcmDecrypt { tag_len, buffer } => {
                 if buffer.len() + data.len() > limits::MAX_DATA + *tag_len {
                     let message = format!("GCM decrypts {} bytes at most in one operation", limits::MAX_DATA);
-                    return Err(self.action.bad_length(message));
+                    return Err(self.action.length_error(message));
                 }
                 buffer.extend(data);
                 Ok(0)
             }
         };
 
-        written.map_err(|_| self.action.bad_length("too much data for one operation"))
+        written.map_err(|_| self.action.length_error("too much data for one operation"))
     }
 
     /// Writes the remaining output to `out`, and returns the number of bytes written.
     fn finish_into(mut self, out: &mut [u8]) -> Result<usize> {
-        let pending = self.cipher.pending();
+        // Only CBC-PAD encryption can complete a partial last block.
+        let pending_len = self.cipher.pending_len();
         let block_len = self.cipher.block_len();
-        if pending != 0 && !matches!(self.state, State::Pad) {
+        if pending_len != 0 && !matches!(self.state, State::Pad) {
             return Err(self
                 .action
-                .bad_length(format!("the data isn't a multiple of {block_len} bytes long")));
+                .length_error(format!("the data isn't a multiple of {block_len} bytes long")));
         }
 
         match self.state {
             State::Unpadded | State::Counter { .. } => Ok(0),
             State::Pad => {
-                let (padding, padding_len) = padding::pad(pending, block_len);
+                let (padding, padding_len) = padding::pad(pending_len, block_len);
                 self.cipher.update(&padding[..padding_len], out).map_err(library_error)
             }
             State::Unpad { held } => {
                 if held.is_empty() {
-                    return Err(self.action.bad_length("there is no data, not even padding"));
+                    return Err(self.action.length_error("there is no data, not even padding"));
                 }
-                let len = padding::unpad(&held).ok_or_else(|| self.action.corrupt())?;
+                let len = padding::unpad(&held).ok_or_else(|| self.action.integrity_error())?;
                 out[..len].copy_from_slice(&held[..len]);
                 Ok(len)
             }
@@ -243,18 +250,19 @@ fn mode_and_iv<'a>(spec: &MechanismSpec, params: &'a Params) -> Result<(Mode, &'
     let iv = match (mode, params) {
         (Mode::Ecb | Mode::DesEcb, Params::None) => &[],
         (Mode::Ctr, Params::Ctr { block, .. }) => &block[..],
-        (Mode::DesCbc, Params::Iv(iv)) => check_iv_len(iv, DES_BLOCK)?,
+        (Mode::DesCbc, Params::Iv(iv)) => validated_iv(iv, DES_BLOCK)?,
         (Mode::Cbc | Mode::Ofb | Mode::Cfb1 | Mode::Cfb8 | Mode::Cfb128, Params::Iv(iv)) => {
-            check_iv_len(iv, BLOCK_LEN)?
+            validated_iv(iv, BLOCK_LEN)?
         }
         _ => return Err(wrong_params(spec.name)),
     };
     Ok((mode, iv))
 }
 
-/// Decrypts the next part of CBC-PAD into `out`, after the block that was `held` back before. The new last
-/// block is moved to `held`, because it may contain the padding. Returns the number of bytes that remain in
-/// `out`.
+/// Decrypts the next part of CBC-PAD, and returns the number of plaintext bytes that it releases in `out`.
+///
+/// The output starts with the block that was `held` back by the previous call. The new last block isn't
+/// released but moved to `held`, because it may contain the padding.
 fn decrypt_holding_back(
     cipher: &mut Cipher,
     held: &mut Blob,
@@ -265,9 +273,10 @@ fn decrypt_holding_back(
     out[..held_len].copy_from_slice(held);
     let written = held_len + cipher.update(data, &mut out[held_len..])?;
 
-    // A block can't contain the padding if the start of another block follows it. SoftHSM returns such a
-    // block at once, so SoftHSM mode does too.
-    let releases_last_block = cipher.pending() > 0 && leniency::is_enabled();
+    // If the start of another block has already arrived, the last complete block can't contain the padding.
+    // SoftHSM releases such a block at once, so this function does too when `leniency` is enabled to imitate
+    // SoftHSM. Otherwise the last complete block is always held back.
+    let releases_last_block = cipher.pending_len() > 0 && leniency::is_enabled();
     let released = if releases_last_block { written } else { written.saturating_sub(cipher.block_len()) };
 
     let last_block = &mut out[released..written];
@@ -276,8 +285,8 @@ fn decrypt_holding_back(
     Ok(released)
 }
 
-/// Returns the IV if it's exactly one block long.
-pub(super) fn check_iv_len(iv: &Blob, block_len: usize) -> Result<&[u8]> {
+/// Returns the IV, and fails unless it's exactly one block long.
+pub(super) fn validated_iv(iv: &Blob, block_len: usize) -> Result<&[u8]> {
     if iv.len() == block_len {
         Ok(iv)
     } else {
@@ -289,9 +298,9 @@ const fn is_des(algorithm: Algorithm) -> bool {
     matches!(algorithm, Algorithm::DesEcb | Algorithm::DesCbc | Algorithm::DesCbcPad)
 }
 
-/// Returns how many bytes CTR can process before the counter, the low `bits` bits of `block`, wraps around.
-/// Beyond that point, the key stream could repeat (PKCS#11 3.2, `CK_AES_CTR_PARAMS`; NIST SP 800-38A appendix
-/// B.1).
+/// Returns how many bytes CTR can process before its counter wraps around. The counter is the low `bits` bits
+/// of `block`. After a wraparound, the key stream could repeat (PKCS#11 3.2, `CK_AES_CTR_PARAMS`; NIST SP
+/// 800-38A appendix B.1).
 fn counter_capacity(bits: u8, block: &[u8; BLOCK_LEN]) -> Result<u128> {
     if !(1..=128).contains(&bits) {
         return Err(bad_params(format!("the counter of AES-CTR has 1 to 128 bits, not {bits}")));

@@ -8,7 +8,7 @@ mod refusals;
 use proptest::prelude::*;
 use strongroom_model::{Blob, MechanismSpec, MechanismType, Params, ReturnCode, limits};
 
-use super::{AesStream, decrypt, encrypt, padding, unwrap, wrap};
+use super::{AesStream, Direction, decrypt, encrypt, padding, unwrap, wrap};
 
 const STREAMED: [MechanismType; 5] = [
     MechanismType::AES_ECB,
@@ -51,7 +51,8 @@ fn in_parts<'a>(
     kind: MechanismType,
     parts: impl IntoIterator<Item = &'a [u8]>,
 ) -> strongroom_model::Result<Vec<u8>> {
-    let mut stream = AesStream::open(encrypt, &KEY, spec(kind), &params(kind))?;
+    let direction = if encrypt { Direction::Encrypt } else { Direction::Decrypt };
+    let mut stream = AesStream::open(direction, &KEY, spec(kind), &params(kind))?;
     let mut out = Vec::new();
     for part in parts {
         out.extend_from_slice(&stream.update(part)?);

@@ -41,7 +41,7 @@ fn no_data_at_all() {
 fn gcm_gives_out_nothing_before_the_tag_is_verified() {
     let kind = MechanismType::AES_GCM;
     let mut sealed = encrypt(&KEY, spec(kind), &params(kind), &[7; 1000]).unwrap();
-    let mut stream = AesStream::open(false, &KEY, spec(kind), &params(kind)).unwrap();
+    let mut stream = AesStream::open(Direction::Decrypt, &KEY, spec(kind), &params(kind)).unwrap();
     for chunk in sealed.chunks(100) {
         assert!(stream.update(chunk).unwrap().is_empty());
     }
@@ -59,7 +59,7 @@ fn gcm_keeps_only_so_much() {
     let data = vec![1; limits::MAX_DATA];
     let sealed = encrypt(&KEY, spec(kind), &params(kind), &data).unwrap();
     assert_eq!(in_parts(false, kind, sealed.chunks(1 << 20)).unwrap(), data);
-    let mut stream = AesStream::open(false, &KEY, spec(kind), &params(kind)).unwrap();
+    let mut stream = AesStream::open(Direction::Decrypt, &KEY, spec(kind), &params(kind)).unwrap();
     stream.update(&sealed).unwrap();
     assert_eq!(stream.update(&[0]).unwrap_err().code, ReturnCode::ENCRYPTED_DATA_LEN_RANGE);
 }
@@ -67,7 +67,7 @@ fn gcm_keeps_only_so_much() {
 #[test]
 fn streams_move_between_threads() {
     let kind = MechanismType::AES_CBC_PAD;
-    let mut stream = AesStream::open(true, &KEY, spec(kind), &params(kind)).unwrap();
+    let mut stream = AesStream::open(Direction::Encrypt, &KEY, spec(kind), &params(kind)).unwrap();
     let mut out = stream.update(&[1; 20]).unwrap();
     let rest = std::thread::spawn(move || {
         let mut out = stream.update(&[1; 20]).unwrap();

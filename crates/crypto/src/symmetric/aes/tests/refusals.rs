@@ -32,7 +32,7 @@ fn keys_of_wrong_length() {
             assert_eq!(decrypt(&key, spec, &params, &[0; 32]).unwrap_err().code, ReturnCode::KEY_SIZE_RANGE);
         }
         for kind in STREAMED {
-            let error = AesStream::open(true, &key, spec(kind), &params(kind)).err().unwrap();
+            let error = AesStream::open(Direction::Encrypt, &key, spec(kind), &params(kind)).err().unwrap();
             assert_eq!(error.code, ReturnCode::KEY_SIZE_RANGE);
         }
         let kw = spec(MechanismType::AES_KEY_WRAP);
@@ -92,7 +92,7 @@ fn mechanisms_that_are_something_else() {
         assert_eq!(code(unwrap(&KEY, spec(kind), &params(kind), &[0; 16])), ReturnCode::MECHANISM_INVALID);
     }
     for kind in [MechanismType::AES_KEY_WRAP, MechanismType::AES_KEY_WRAP_KWP, MechanismType::AES_CMAC] {
-        let error = AesStream::open(true, &KEY, spec(kind), &Params::None).err().unwrap();
+        let error = AesStream::open(Direction::Encrypt, &KEY, spec(kind), &Params::None).err().unwrap();
         assert_eq!(error.code, ReturnCode::MECHANISM_INVALID);
     }
 }
@@ -116,7 +116,7 @@ fn a_counter_never_wraps_around() {
         let error = decrypt(&KEY, kind, &params, &too_long).unwrap_err();
         assert_eq!(error.code, ReturnCode::ENCRYPTED_DATA_LEN_RANGE);
         // The same, byte by byte.
-        let mut stream = AesStream::open(true, &KEY, kind, &params).unwrap();
+        let mut stream = AesStream::open(Direction::Encrypt, &KEY, kind, &params).unwrap();
         for byte in &fits {
             stream.update(&[*byte]).unwrap();
         }

@@ -7,8 +7,8 @@
 //!
 //! Parsing a key takes as long as signing with it, so callers parse each key once, into a [`Key`].
 //!
-//! In SoftHSM mode, Strongroom stands in for SoftHSM, and accepts the same weak keys and parameters.
-//! [`strongroom_model::leniency`] is the switch for that mode.
+//! In SoftHSM mode, Strongroom stands in for SoftHSM, and relaxes some checks of keys and parameters for
+//! compatibility. [`strongroom_model::leniency`] is the switch for that mode.
 
 #![deny(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! ML-DSA keys and signatures (FIPS 204), which AWS-LC files under the name PQDSA.
+//! ML-DSA keys and signatures (FIPS 204), for which AWS-LC's function names use the term PQDSA.
 //!
 //! Signing and verification take mu instead of the message. Mu is the standard's message representative: a
 //! hash of `MU` bytes over the public key, the context and the message.

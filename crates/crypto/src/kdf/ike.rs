@@ -52,7 +52,7 @@ pub(super) fn derive(
 /// Implements `CKM_IKE_PRF_DERIVE`, which applies the PRF once.
 ///
 /// If `nonces_are_key`, the PRF is keyed with the nonces and applied to the base key. Otherwise it's keyed
-/// with the base key and applied to the nonces, which a rekeying prefixes with the new shared secret.
+/// with the base key and applied to the nonces. When rekeying, the new shared secret precedes the nonces.
 fn ike_prf(
     prf: Prf,
     base: &SecretKey,

@@ -1,5 +1,5 @@
-//! The public keys of approvers. An approver is a user who signs a quorum token to allow another user's
-//! operation, or a challenge to log in with multi-factor authentication (MFA).
+//! The public keys of approvers. An approver is a user who signs a quorum token to approve an operation, or
+//! who signs a challenge to log in with multi-factor authentication (MFA).
 //!
 //! As on AWS CloudHSM, an approver's key is RSA-2048 (AWS CloudHSM User Guide, "Set up MFA for CloudHSM CLI":
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/set-up-mfa-for-cloudhsm-cli.html>).

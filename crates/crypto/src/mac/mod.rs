@@ -234,7 +234,8 @@ impl MacStream {
     }
 }
 
-/// Returns the untruncated length of a mechanism's MAC in bytes. Fails if the mechanism isn't a MAC.
+/// Returns the length of a mechanism's MAC in bytes, or the maximum length if the caller chooses the length.
+/// Fails if the mechanism isn't a MAC.
 fn full_mac_len(spec: &MechanismSpec) -> Result<usize> {
     if spec.algorithm.family() == Family::Mac
         && let Some(len) = spec.mac_len(&Params::None)

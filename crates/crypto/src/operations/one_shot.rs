@@ -191,8 +191,8 @@ pub fn unwrap(unwrapping: &Key, mechanism: &Mechanism, wrapped: &[u8]) -> Result
 /// substitute of an allowed length. The caller can't do this check itself, because its error would reveal
 /// whether the padding was valid, which enables Bleichenbacher's attack.
 ///
-/// Mechanisms with zero padding use the list to strip that padding. Apart from PKCS #1 v1.5, a
-/// mechanism returns the unwrapped key even if its length isn't in the list.
+/// Mechanisms with zero padding use the list to strip that padding. Apart from PKCS #1 v1.5, a mechanism
+/// returns the unwrapped key even if its length isn't in the list.
 ///
 /// # Errors
 /// The errors of [`unwrap`].

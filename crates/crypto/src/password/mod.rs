@@ -1,8 +1,12 @@
 //! Password hashing with Argon2id (RFC 9106).
 //!
-//! A hash is stored in the PHC string format,
-//! `$argon2id$v=19$m=<KiB>,t=<passes>,p=1$<salt>$<output>`. In this file, `phc` and "hash" mean the whole
-//! string, and "output" means its last field.
+//! A hash is stored in the PHC string format:
+//!
+//! ```text
+//! $argon2id$v=19$m=<KiB>,t=<passes>,p=1$<salt>$<output>
+//! ```
+//!
+//! In this file, `phc` and "hash" mean the whole string, and "output" means its last field.
 
 mod memory;
 

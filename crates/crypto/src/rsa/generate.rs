@@ -38,12 +38,12 @@ pub(super) fn key_pair(template: &Attributes) -> Result<KeyPair> {
 /// Generates a private key with AWS-LC's generator or with the parallel search in [`prime_search`].
 ///
 /// The parallel search is faster, but its side channels haven't been measured. It's therefore used in only
-/// two cases: for sizes that AWS-LC can't generate, and in processes for tests, which enable the pool of
+/// two cases: for sizes that AWS-LC can't generate, and in daemons that serve tests, which enable the pool of
 /// [`prepared`] keys.
 fn private_key(bits: u32, exponent: &[u8]) -> Result<RsaPrivate> {
     if bits.is_multiple_of(AWS_LC_STEP_BITS) && !prepared::is_enabled() {
-        // A search that was canceled by a shutdown fails like any other, so report the shutdown if there is
-        // one.
+        // AWS-LC's error doesn't show whether a shutdown has canceled the search, so that cause is checked
+        // separately.
         let key = RsaKey::generate(bits, &Number::from_bytes(exponent)?)
             .map_err(|error| prime_search_cancellation().unwrap_or_else(|| error.into()))?;
         return RsaPrivate::from_numbers(&key.private_numbers()?);
@@ -85,8 +85,8 @@ fn check_exponent(exponent: &[u8]) -> Result<()> {
         ));
     }
 
-    // When `leniency` is enabled to imitate SoftHSM, the limit of imported keys applies instead of the
-    // lower limit below.
+    // SoftHSM mode (`leniency`) accepts every exponent that an imported key may have, and so skips the
+    // stricter limit that follows.
     if leniency::is_enabled() && Number::from_bytes(exponent)?.bits() <= MAX_EXPONENT_BITS {
         return Ok(());
     }

@@ -97,7 +97,7 @@ fn validate_value(key_type: KeyType, value: &[u8]) -> Result<()> {
 
     let problem = match key_type {
         KeyType::AesXts if !aes::is_xts_key(value) => "its two keys are the same",
-        // The parity isn't checked when `leniency` is enabled to imitate SoftHSM, which accepts any parity.
+        // For compatibility, SoftHSM mode (`leniency`) accepts DES keys with any parity.
         KeyType::Des | KeyType::Des2 | KeyType::Des3
             if !des::has_odd_parity(value) && !leniency::is_enabled() =>
         {

@@ -81,9 +81,8 @@ impl Multipart for CtsXtsStream {
         let mut input = std::mem::take(&mut self.held);
         input.extend(data);
 
-        // The data must be held back if stealing could still change it. CTS holds back the last 17 to 32
-        // bytes, and XTS the last 16 to 31 bytes. Both include the last complete block and any bytes after
-        // it.
+        // Stealing affects the last complete block and any bytes after it, so those are held back. CTS holds
+        // back up to 32 bytes, and XTS up to 31.
         let min_held = if matches!(self.mode, StealingMode::Cts(_)) { BLOCK_LEN + 1 } else { BLOCK_LEN };
         let ready_len = input.len().saturating_sub(min_held) / BLOCK_LEN * BLOCK_LEN;
         self.held = Blob::from(&input[ready_len..]);

@@ -152,7 +152,7 @@ fn kwp_plaintext_len(header: &[u8; SEMIBLOCK], icv: [u8; 4], padded: &[u8]) -> O
     len.copy_from_slice(&header[4..]);
     let len = u32::from_be_bytes(len);
 
-    // The padding has at most 7 bytes, so the length must end within the last semiblock of `padded`.
+    // The padding has at most 7 bytes, so the plaintext must end within the last semiblock of `padded`.
     let max_len = u32::try_from(padded.len()).ok()?;
     let min_len = max_len - SEMIBLOCK as u32 + 1;
     let mut is_valid: Choice = header[..4].ct_eq(&icv) & !len.ct_gt(&max_len) & !min_len.ct_gt(&len);

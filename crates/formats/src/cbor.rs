@@ -10,14 +10,14 @@ use strongroom_model::Blob;
 /// The initial capacity of the encoding buffer, in bytes. Most records fit, so the buffer rarely has to grow.
 const INITIAL_CAPACITY: usize = 2048;
 
-/// A buffer that wipes its old allocation when it grows, and its final allocation when it is dropped. The
-/// wiping is done by converting the allocation into a [`Blob`] and dropping that.
+/// A buffer that wipes its old allocation when it grows, and its final allocation when it is dropped. It
+/// wipes an allocation by converting it into a [`Blob`], which zeroes its bytes on drop.
 struct Buffer(Vec<u8>);
 
 impl Buffer {
     #[cold]
-    fn grow(&mut self, more: usize) {
-        let mut grown = Vec::with_capacity((self.0.len() + more).max(2 * self.0.capacity()));
+    fn grow(&mut self, additional: usize) {
+        let mut grown = Vec::with_capacity((self.0.len() + additional).max(2 * self.0.capacity()));
         grown.extend_from_slice(&self.0);
         drop(Blob::from(std::mem::replace(&mut self.0, grown)));
     }
@@ -90,8 +90,8 @@ pub(crate) mod blob {
     }
 }
 
-/// Encodes PKCS#11 attributes as a CBOR map from the attribute type's number to the value. The CBOR type of
-/// each value determines its `Value` variant. Use it with `#[cbor(with = "attributes")]`.
+/// Encodes PKCS#11 attributes as a CBOR map from attribute type to value. The value's CBOR type determines
+/// its `Value` variant when it is decoded. Use it with `#[cbor(with = "attributes")]`.
 pub(crate) mod attributes {
     use minicbor::data::Type;
     use minicbor::decode::Error as DecodeError;
@@ -126,10 +126,13 @@ pub(crate) mod attributes {
     }
 
     pub(crate) fn decode<C>(decoder: &mut Decoder<'_>, _: &mut C) -> Result<Attributes, DecodeError> {
-        decode_nested(decoder, 0)
+        let depth = 0;
+        decode_nested(decoder, depth)
     }
 
     fn decode_nested(decoder: &mut Decoder<'_>, depth: usize) -> Result<Attributes, DecodeError> {
+        // Reject a map of indefinite length, which is never written, and nesting that could overflow the
+        // stack.
         let count = match decoder.map()? {
             Some(count) if depth <= limits::MAX_TEMPLATE_DEPTH => count,
             _ => return Err(DecodeError::message("attributes of unknown number or depth")),

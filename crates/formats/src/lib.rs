@@ -1,9 +1,14 @@
 //! The on-disk formats of Strongroom's records and backups.
 //!
 //! The structs in this crate are used only for storage, so the types of other crates can change without
-//! affecting stored bytes. New records are written in format 2 ([`v2`]), which is CBOR with a number for
-//! every field. Format 1 (`v1`) is only read. Each record starts with its format number, so one store can mix
-//! both formats. `docs/internals/storage.md` explains how to add a field.
+//! affecting stored bytes. There are two separate version numbers:
+//!
+//! - The *record format* is the encoding of one record. New records are written in format 2 ([`v2`]), which
+//!   is CBOR with a number for every field. Format 1 (`v1`) is only read. Each record starts with its format
+//!   number, so one store can mix both formats.
+//! - The *home format* ([`HOME`]) is the version of a daemon's home directory as a whole, and of its backups.
+//!
+//! `docs/internals/storage.md` explains how to add a field.
 
 #![forbid(unsafe_code)]
 
@@ -17,16 +22,15 @@ use strongroom_model::Blob;
 /// The record format that this version writes.
 pub const NEWEST: u8 = 2;
 
-/// The format of a home directory as a whole, and of backups. Every change to a stored struct must increment
-/// it.
+/// The home format that this version writes. Every change to a stored struct must increment it.
 pub const HOME: u32 = 6;
 
 /// The oldest version of Strongroom that can read the format [`HOME`].
 pub const READABLE_SINCE: &str = "0.6.0";
 
-/// Returns the format of the records in a backup that has the format `backup`.
-pub const fn records_in(backup: u32) -> u8 {
-    if backup == 1 { 1 } else { NEWEST }
+/// Returns the record format that a backup of the given home format uses.
+pub const fn record_format_of_backup(home_format: u32) -> u8 {
+    if home_format == 1 { 1 } else { NEWEST }
 }
 
 /// A struct of the newest record format, which [`read`] can also decode from format 1.
@@ -68,7 +72,7 @@ stored_since_v2! {
 /// The reason why stored bytes can't be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unreadable {
-    /// The bytes have this unknown format, which a later version must have written.
+    /// The bytes have an unknown record format with this number, so a later version must have written them.
     Format(u8),
     /// The bytes are corrupt.
     Damaged,

@@ -259,8 +259,8 @@ impl From<Object> for v2::Object {
             share_with: object.share_with,
             manage_quorum: object.manage_quorum,
             use_quorum: object.use_quorum,
-            attributes: attributes(object.attributes),
-            // The sealed key material carries its own format number, so it needs no conversion.
+            attributes: to_attributes(object.attributes),
+            // The encrypted key material carries its own format number, so it needs no conversion.
             key_material: object.sealed,
         }
     }
@@ -268,11 +268,11 @@ impl From<Object> for v2::Object {
 
 impl From<KeyMaterial> for v2::KeyMaterial {
     fn from(KeyMaterial(values): KeyMaterial) -> Self {
-        Self(attributes(values))
+        Self(to_attributes(values))
     }
 }
 
-fn attributes(values: Vec<(u64, Value)>) -> Attributes {
+fn to_attributes(values: Vec<(u64, Value)>) -> Attributes {
     values.into_iter().map(|(attribute, value)| (AttributeType(attribute), ModelValue::from(value))).collect()
 }
 
@@ -283,7 +283,7 @@ impl From<Value> for ModelValue {
             Value::Ulong(value) => Self::Ulong(value),
             Value::Bytes(Secret(value)) => Self::Bytes(value),
             Value::Mechanisms(mechanisms) => Self::Mechanisms(mechanisms),
-            Value::Template(nested) => Self::Template(attributes(nested)),
+            Value::Template(nested) => Self::Template(to_attributes(nested)),
         }
     }
 }

@@ -1,7 +1,10 @@
 //! Record format 2: each struct is a CBOR array, in which a field's number is its index.
 //!
 //! Field numbers must never be changed or reused. A new field must be an `Option` or have `#[cbor(default)]`,
-//! so that older records remain readable.
+//! so that older records remain readable. A note such as "before format 6" refers to the
+//! [home format](crate::HOME), which counts such additions.
+//!
+//! This file has the records that a cluster replicates to all its nodes.
 
 mod archive;
 mod backup;
@@ -39,7 +42,7 @@ pub enum Record {
     /// A token object.
     #[n(2)]
     Object(#[n(0)] Object),
-    /// The logout of a client instance, which revokes its tickets.
+    /// A client's logout.
     #[n(3)]
     Logout(#[n(0)] Logout),
     /// A quorum token.
@@ -60,16 +63,16 @@ pub enum Record {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Role {
-    /// Crypto officer.
+    /// A crypto officer, who manages users but can't use keys.
     #[n(0)]
     Admin,
-    /// Crypto user.
+    /// A crypto user, who owns and uses keys.
     #[n(1)]
     CryptoUser,
     /// The officer of a cluster that isn't activated.
     #[n(2)]
     UnactivatedAdmin,
-    /// Appliance user.
+    /// AWS CloudHSM's appliance user.
     #[n(3)]
     Appliance,
 }
@@ -80,7 +83,7 @@ pub struct User {
     /// The password's Argon2id hash, as a PHC string.
     #[n(0)]
     pub password: String,
-    /// The login epoch. Changing it invalidates the tickets of all earlier logins.
+    /// The login epoch. Changing it invalidates all earlier logins of the user.
     #[n(1)]
     pub epoch: u64,
     /// The number of failed logins since the last successful one, if all nodes share one count.
@@ -124,7 +127,7 @@ pub struct Object {
     /// All attributes except those that are key material.
     #[cbor(n(4), with = "attributes")]
     pub attributes: Attributes,
-    /// The sealed [`KeyMaterial`], or empty if the object has none.
+    /// The encrypted [`KeyMaterial`], or empty if the object has none.
     #[cbor(n(5), with = "minicbor::bytes")]
     pub key_material: Vec<u8>,
 }
@@ -134,7 +137,7 @@ pub struct Object {
 #[cbor(transparent)]
 pub struct KeyMaterial(#[cbor(n(0), with = "attributes")] pub Attributes);
 
-/// The logout of a client instance, which revokes its tickets.
+/// The logout of one client process. It revokes the *tickets* with which that process proves its login.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Logout {
     /// The time by which all revoked tickets have expired, in seconds since 1970.
@@ -172,7 +175,7 @@ pub struct QuorumToken {
     /// The requester's name.
     #[n(1)]
     pub user: String,
-    /// The requester's client instance.
+    /// The ID of the requester's client process.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub instance: [u8; 16],
     /// The group of operations that the token authorizes.
@@ -184,7 +187,8 @@ pub struct QuorumToken {
     /// When the token was created, in seconds since 1970.
     #[n(5)]
     pub created: u64,
-    /// When the token had enough approvals for an operation that then failed, in seconds since 1970.
+    /// When the token was first approved, in seconds since 1970. It is stored only if the approved operation
+    /// failed, so that the token still exists.
     #[n(6)]
     pub approved: Option<u64>,
     /// The time limits for approving the token and then for using it, in seconds. `None` means 600 each.
@@ -198,7 +202,7 @@ pub struct Identity {
     /// The public key, as SubjectPublicKeyInfo.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub public_key_info: Vec<u8>,
-    /// The private key in PKCS#8, sealed.
+    /// The private key in PKCS#8, encrypted under the cluster's masking key.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub private_key: Vec<u8>,
     /// The certificate signing request that the customer signs to initialize the cluster.
@@ -219,7 +223,7 @@ pub struct Identity {
     /// The certificate of the customer's CA.
     #[cbor(n(7), with = "minicbor::bytes")]
     pub trust_anchor: Option<Vec<u8>>,
-    /// A new key, which replaces this identity once the customer has certified it.
+    /// A prepared new key. It replaces this identity once the customer has certified it.
     #[n(8)]
     pub next: Option<Box<Self>>,
 }

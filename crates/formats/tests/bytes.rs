@@ -1,5 +1,5 @@
-//! The bytes of each stored struct. If a test fails because a struct has changed, homes that there are can't be read any more:
-//! `docs/internals/storage.md` explains how to add a member.
+//! The bytes of each stored struct. If a test fails because a struct has changed, homes that there are can't
+//! be read any more: `docs/internals/storage.md` explains how to add a member.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,5 @@
-//! The bytes of the records that only etcd has. Machines of different versions could meet there, so no byte may change.
+//! The bytes of the records that only etcd has. Machines of different versions could meet there, so no byte
+//! may change.
 
 use std::fmt::Debug;
 

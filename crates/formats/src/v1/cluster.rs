@@ -1,4 +1,5 @@
-//! A cluster's internal records and its backups in format 1, with their conversions to format 2.
+//! A cluster's internal records and its backups in format 1, with their conversions to format 2. The structs
+//! of the same names in [`v2`] document the fields.
 
 use serde::Deserialize;
 
@@ -31,7 +32,7 @@ pub(crate) struct State {
     sum: [u8; 32],
 }
 
-/// The outdated version of a record that a node still has, with its revision.
+/// The outdated version of a record that a node still has, and the revision that wrote that version.
 #[derive(Deserialize)]
 pub(crate) struct Missed(Option<(u64, Record)>);
 
@@ -68,7 +69,7 @@ enum Key {
 }
 
 impl Key {
-    /// Encodes the key as `crates/cluster/src/records/keys.rs` does.
+    /// Encodes the key as bytes. The result must match `encode` in `crates/cluster/src/records/keys.rs`.
     fn to_bytes(&self) -> Vec<u8> {
         match self {
             Self::Policy => b"p".to_vec(),

@@ -1,5 +1,5 @@
-//! Quirks in format 1: a bit mask in which a set bit means that a quirk differs from its default in
-//! Strongroom 0.1.
+//! Quirks (optional behaviors of AWS CloudHSM) in format 1. They are stored as a bit mask, in which a set bit
+//! means that a quirk differs from its default in Strongroom 0.1.
 
 use serde::Deserialize;
 
@@ -15,27 +15,27 @@ impl From<Quirks> for v2::Quirks {
 }
 
 impl v2::Quirks {
-    /// Returns the defaults of Strongroom 0.1, with each quirk inverted whose bit is set in `differences`.
+    /// Returns the defaults of Strongroom 0.1, except that each bit in `differences` inverts one quirk.
     pub fn from_differences(differences: u32) -> Self {
-        const fn is_on(differences: u32, bit: u32, default: bool) -> bool {
-            let is_inverted = differences & (1 << bit) != 0;
-            default != is_inverted
+        const fn is_set(differences: u32, bit: u32) -> bool {
+            differences & (1 << bit) != 0
         }
 
+        // A negation marks a quirk that was on by default. Quirks that were added later are off.
         Self {
-            vendor_templates: is_on(differences, 0, true),
-            missing_functions: is_on(differences, 1, true),
-            no_read_only_sessions: is_on(differences, 2, true),
-            vendor_sizes: is_on(differences, 3, true),
-            data_limits: is_on(differences, 4, true),
-            kdf_required: is_on(differences, 5, true),
-            oaep_same_hash: is_on(differences, 6, true),
-            derived_is_local: is_on(differences, 7, true),
-            certificate_storage: is_on(differences, 8, false),
-            sdk3_wraps: is_on(differences, 9, true),
-            unique_ids: is_on(differences, 10, false),
-            drawn_iv: is_on(differences, 11, true),
-            one_part: is_on(differences, 12, true),
+            vendor_templates: !is_set(differences, 0),
+            missing_functions: !is_set(differences, 1),
+            no_read_only_sessions: !is_set(differences, 2),
+            vendor_sizes: !is_set(differences, 3),
+            data_limits: !is_set(differences, 4),
+            kdf_required: !is_set(differences, 5),
+            oaep_same_hash: !is_set(differences, 6),
+            derived_is_local: !is_set(differences, 7),
+            certificate_storage: is_set(differences, 8),
+            sdk3_wraps: !is_set(differences, 9),
+            unique_ids: is_set(differences, 10),
+            drawn_iv: !is_set(differences, 11),
+            one_part: !is_set(differences, 12),
             ..Self::default()
         }
     }

@@ -1,5 +1,5 @@
 //! The content of a backup archive since format 3: any number of clusters, and the rest of their
-//! installation.
+//! *installation*, which is everything else that the daemon keeps in its home directory.
 
 use minicbor::{Decode, Encode};
 use strongroom_model::Blob;
@@ -26,14 +26,14 @@ pub enum ArchiveItem {
     /// A record of the current API.
     #[n(3)]
     ApiRecord(#[n(0)] RawRecord),
-    /// Starts the part of a nested backup, and holds that backup's entry in the list of backups.
+    /// Starts the part of a nested backup, and holds its [`NestedBackup::entry`].
     #[n(4)]
     Nested(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
     /// The next bytes of the current nested backup's archive.
     #[n(5)]
     NestedBytes(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
-    /// The rest of the installation. Its nested backups and API records are empty, because earlier parts hold
-    /// them.
+    /// The rest of the installation. Its lists of nested backups and of API records are empty, because
+    /// earlier parts hold their elements.
     #[n(6)]
     Installation(#[n(0)] Installation),
 }
@@ -64,8 +64,8 @@ pub struct ClusterLayout {
     /// The revision of the cluster's store.
     #[n(3)]
     pub revision: u64,
-    /// Whether the cluster was hidden from applications, since format 6. The slots of visible clusters are in
-    /// the archive's `client.toml`.
+    /// Whether the cluster was hidden from applications. `None` means `false`, and is the only value before
+    /// format 6. The PKCS#11 slots of visible clusters are in the archive's `client.toml`.
     #[n(4)]
     pub is_hidden: Option<bool>,
 }
@@ -77,7 +77,7 @@ pub struct Installation {
     #[n(0)]
     pub is_whole: bool,
     /// All pairs of root keys that the installation has had, oldest first, at 64 bytes per pair. The pair
-    /// that seals this archive is replaced with zeros.
+    /// that encrypts this archive is replaced with zeros.
     #[cbor(n(1), with = "blob")]
     pub key_ring: Blob,
     /// The records of the AWS APIs.
@@ -89,7 +89,8 @@ pub struct Installation {
     /// The configuration files and the saved passwords.
     #[n(4)]
     pub files: Vec<NamedBytes>,
-    /// Backups of the CloudHSM API. For a cluster without HSMs, they are the only copy of its keys.
+    /// The backups that the emulated CloudHSM API has created. They are included because a cluster without
+    /// HSMs has no other copy of its keys.
     #[n(5)]
     pub backups: Vec<NestedBackup>,
     /// The address at which the AWS APIs were served.
@@ -142,7 +143,7 @@ pub struct NamedBytes {
 /// A backup that is contained in another backup.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct NestedBackup {
-    /// The nested backup's entry in the list of backups, as JSON.
+    /// The JSON entry that describes the nested backup in the daemon's list of backups.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub entry: Vec<u8>,
     /// The nested backup's encrypted archive.

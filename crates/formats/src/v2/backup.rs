@@ -15,14 +15,14 @@ pub struct BackupHeader {
     /// When the backup was created, in seconds since 1970.
     #[n(1)]
     pub created: u64,
-    /// The serial number of the cluster that was backed up.
+    /// The serial number of the backup's primary cluster, or an empty string if the backup has none.
     #[n(2)]
     pub serial: String,
     /// An ID of the pair of root keys that encrypts the archive.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub roots: [u8; 16],
-    /// An ID for each of the two root keys, so that an error can say which key is wrong. `None` before format
-    /// 3.
+    /// The IDs of `maker.key` and `root.key`, so that an error message can name the key that is wrong. `None`
+    /// before format 3.
     #[n(4)]
     pub key_ids: Option<[u32; 2]>,
 }
@@ -33,7 +33,7 @@ pub struct Backup {
     /// The serial number of the cluster's token.
     #[n(0)]
     pub serial: String,
-    /// The cluster's profile.
+    /// The set of rules that the cluster enforces.
     #[n(1)]
     pub profile: Profile,
     /// The masking key, which encrypts the key material in the records.

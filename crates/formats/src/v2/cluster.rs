@@ -6,7 +6,8 @@ use strongroom_model::Blob;
 use super::{Profile, Record};
 use crate::cbor::blob;
 
-/// A cluster's meta record, which holds the masking key and is sealed under the home directory's root key.
+/// A cluster's *meta record*. It is encrypted under the home directory's root key, and holds the key for all
+/// other records.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Cluster {
     /// The cluster's name.
@@ -21,17 +22,17 @@ pub struct Cluster {
     /// The numbers of the nodes that the cluster was created with.
     #[n(3)]
     pub nodes: Vec<u16>,
-    /// The membership epoch at the cluster's creation.
+    /// The value of [`Members::epoch`] at the cluster's creation.
     #[n(4)]
     pub epoch: u64,
     /// The masking key, from which the keys for all other records are derived.
     #[cbor(n(5), with = "blob")]
     pub masking: Blob,
-    /// What is still needed of previous masking keys, or `None` if the key was never rotated.
+    /// What the cluster retains from rotations of the masking key, or `None` if there hasn't been any.
     #[n(6)]
     pub previous: Option<PreviousKeys>,
-    /// The token's serial number, if a restore in place has kept the one from the backup. `None` before
-    /// format 5.
+    /// The serial number that the token reports, if it differs from `serial`. A cluster that is restored in
+    /// place of the original keeps the original's number here. `None` before format 5.
     #[n(7)]
     pub token_serial: Option<String>,
 }
@@ -39,10 +40,11 @@ pub struct Cluster {
 /// The keys and logins that a cluster retains after rotating its masking key.
 #[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
 pub struct PreviousKeys {
-    /// The previous masking keys, which are kept until all records have been resealed under the new key.
+    /// The previous masking keys, which are kept until all records have been re-encrypted under the new key.
     #[n(0)]
     pub masking: Vec<PreviousKey>,
-    /// The ticket keys that were derived from previous masking keys. They don't reveal those masking keys.
+    /// The keys for *tickets* (clients' proofs of login) that were derived from previous masking keys. They
+    /// don't reveal those masking keys.
     #[n(1)]
     pub tickets: Vec<PreviousKey>,
     /// The concatenated 16-byte IDs of the logins whose tickets under previous keys remain valid.
@@ -70,11 +72,11 @@ pub struct Members {
     /// The number that the next new node gets.
     #[n(1)]
     pub next: u16,
-    /// The membership epoch, which increases whenever clients must fetch the list again.
+    /// The version of the list. It increases whenever clients must fetch the list again.
     #[n(2)]
     pub epoch: u64,
-    /// The cluster's slot, since format 6. It is stored here rather than in a record of its own, because
-    /// daemons of version 0.5 reject unknown records in etcd.
+    /// [`Slot::Hidden`] for a hidden cluster, since format 6. It is stored here rather than in a record of
+    /// its own, because daemons of version 0.5 reject unknown records in etcd.
     #[n(3)]
     pub slot: Option<Slot>,
 }
@@ -101,12 +103,12 @@ pub struct State {
     /// The number of records.
     #[n(0)]
     pub count: u64,
-    /// The XOR of the MACs of each record's key and version.
+    /// The XOR of one MAC for each record. The MAC covers the record's key and version.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub sum: [u8; 32],
 }
 
-/// A stale record: what a node still has of a record whose latest change it missed.
+/// A *stale record*: the outdated version of a record that a node keeps after it has missed a change.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Missed {
     /// The node's outdated version, or `None` if the node doesn't have the record at all.

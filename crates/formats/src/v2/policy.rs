@@ -1,4 +1,6 @@
-//! The stored form of a cluster's policy: its label, profile, quirks and quorum values.
+//! The stored form of a cluster's policy. It includes the *quirks*, which are the behaviors of AWS CloudHSM
+//! that can be turned on or off. It also includes the *quorum values*, which are the numbers of approvals
+//! that operations need.
 
 use minicbor::{Decode, Encode};
 use strongroom_model::{self as model, Quirk};
@@ -71,16 +73,16 @@ pub enum Mode {
     NonFips,
 }
 
-/// The number of approvals that each service requires, and the lifetimes of quorum tokens.
+/// The number of approvals that each kind of operation requires, and the lifetimes of quorum tokens.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct QuorumSettings {
-    /// The quorum value of the `user` service.
+    /// The quorum value for managing users.
     #[n(0)]
     pub user: u8,
-    /// The quorum value of the `quorum` service.
+    /// The quorum value for changing quorum values.
     #[n(1)]
     pub quorum: u8,
-    /// The quorum value of the `cluster` service.
+    /// The quorum value for changing which client certificates the cluster accepts.
     #[n(2)]
     pub cluster: u8,
     /// The time within which a new token must be approved, in seconds.
@@ -91,8 +93,9 @@ pub struct QuorumSettings {
     pub approved: u32,
 }
 
-/// Defines [`Quirks`] and its conversion from the model. The quirks before the semicolon are plain `bool`
-/// fields. The quirks after it were added in format 4 or later, so their fields are optional.
+/// Defines [`Quirks`] and its conversion from the model. Each entry has the field's number, its name and the
+/// model's variant. The quirks before the semicolon are plain `bool` fields. The quirks after it were added
+/// in home format 4 or later, so their fields are optional.
 macro_rules! quirks {
     ($($number:literal $field:ident = $quirk:ident),*; $($later_number:literal $later_field:ident = $later:ident,)*) => {
         /// The setting of every quirk. Actual values are stored instead of differences from the defaults, so
@@ -109,7 +112,7 @@ macro_rules! quirks {
 
         impl Quirks {
             /// Returns whether `quirk` is on, or `None` if it has no field of its own.
-            fn field(&self, quirk: Quirk) -> Option<bool> {
+            fn field_value(&self, quirk: Quirk) -> Option<bool> {
                 let fields = [$((Quirk::$quirk, self.$field),)* $((Quirk::$later, self.$later_field == Some(true)),)*];
                 fields.into_iter().find(|(candidate, _)| *candidate == quirk).map(|(_, is_on)| is_on)
             }
@@ -124,7 +127,7 @@ macro_rules! quirks {
                 };
 
                 for &quirk in Quirk::ALL {
-                    if quirks.has(quirk) && stored.field(quirk).is_none() {
+                    if quirks.has(quirk) && stored.field_value(quirk).is_none() {
                         stored.others.get_or_insert_default().push(quirk.word().to_owned());
                     }
                 }
@@ -173,7 +176,7 @@ impl From<&Quirks> for model::Quirks {
     fn from(stored: &Quirks) -> Self {
         let mut quirks = Self::from_words(stored.others.iter().flatten().map(String::as_str));
         for &quirk in Quirk::ALL {
-            if let Some(is_on) = stored.field(quirk) {
+            if let Some(is_on) = stored.field_value(quirk) {
                 quirks = quirks.with(quirk, is_on);
             }
         }

@@ -19,11 +19,11 @@ pub struct Head {
     pub revision: u64,
 }
 
-/// The record that identifies a daemon's last commit. Overwriting it makes the daemon's in-flight commits
-/// fail.
+/// The record that identifies a daemon's last commit. Each commit requires that the daemon's fence is
+/// unchanged, so overwriting the fence makes a commit that is still in flight fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Fence {
-    /// A random ID of the daemon's current start.
+    /// A random ID that the daemon generates each time it opens the store.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub start: [u8; 16],
     /// A random ID of the commit.
@@ -34,19 +34,20 @@ pub struct Fence {
 /// The record in which a running daemon reports its progress to the other daemons.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Presence {
-    /// A random ID of the daemon's current start.
+    /// The same ID as in [`Fence::start`].
     #[cbor(n(0), with = "minicbor::bytes")]
     pub start: [u8; 16],
     /// The last revision that the daemon's nodes have applied.
     #[n(1)]
     pub applied: u64,
-    /// Whether the commits of other daemons have stopped waiting for this daemon.
+    /// Whether other daemons no longer wait for this daemon to apply their commits.
     #[n(2)]
     pub is_excluded: bool,
     /// The daemon's wall-clock time when it wrote the record, in seconds since 1970.
     #[n(3)]
     pub clock: u64,
-    /// An opaque ID of the daemon's machine and home directory, which can only be compared for equality.
+    /// An opaque ID of the daemon's machine and home directory. A restarted daemon recognizes its own old
+    /// presence by this ID.
     #[cbor(n(4), with = "minicbor::bytes")]
     pub place: Vec<u8>,
     /// The daemon's encrypted [`NodeStates`].
@@ -84,27 +85,27 @@ pub struct PartWrite {
     pub value: Option<Vec<u8>>,
 }
 
-/// A machine's request for a part of a backup archive that another machine has.
+/// A request for a piece of a backup archive that is stored on another machine.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ArchiveRequest {
     /// The backup's ID.
     #[n(0)]
     pub id: String,
-    /// The offset of the requested part, in bytes.
+    /// The offset of the requested piece, in bytes.
     #[n(1)]
     pub from: u64,
 }
 
-/// The response to an [`ArchiveRequest`]: one part of an encrypted backup archive.
+/// The response to an [`ArchiveRequest`]: one piece of an encrypted backup archive.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ArchivePart {
-    /// The request that this part responds to.
+    /// The request that is being answered.
     #[n(0)]
     pub request: ArchiveRequest,
     /// The length of the whole archive, in bytes.
     #[n(1)]
     pub len: u64,
-    /// The bytes of this part.
+    /// The bytes of this piece.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub content: Vec<u8>,
 }
@@ -131,7 +132,7 @@ pub struct MachineNode {
     pub address: Option<String>,
 }
 
-/// The assignment of PKCS#11 slots to cluster names, across all machines of an installation.
+/// The assignment of PKCS#11 slots to cluster names, across all machines that share clusters.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Layout {
     /// The cluster name in each occupied slot.
@@ -181,7 +182,7 @@ pub struct LoggedIn {
     pub user: String,
 }
 
-/// An invitation for another machine to join the installation.
+/// An invitation for another machine to join this group of machines, and share its clusters.
 #[derive(Clone, PartialEq, Encode, Decode)]
 pub struct Invitation {
     /// The secret that the invited machine must prove it knows.
@@ -203,7 +204,7 @@ pub struct Acceptance {
     pub proof: Vec<u8>,
 }
 
-/// The key files that all machines of an installation share, which a joining machine receives.
+/// The key files that all machines share. A joining machine receives them.
 #[derive(Clone, PartialEq, Encode, Decode)]
 pub struct JoiningFiles {
     /// The files to write into the joining machine's home directory.

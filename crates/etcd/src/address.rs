@@ -59,8 +59,8 @@ impl fmt::Display for EtcdAddress {
 }
 
 impl EtcdAddress {
-    /// Returns the members, starting with those that have an IP address of this machine. Preferring a local
-    /// member keeps calls from waiting for another machine that has failed.
+    /// Returns the members, starting with those that have an IP address of this machine. A local member is
+    /// preferred, so that calls don't have to time out first when another machine has failed.
     pub(crate) fn nearest_first(&self) -> Vec<&String> {
         let mut members: Vec<_> = self.members.iter().collect();
         members.sort_by_cached_key(|member| !is_on_this_machine(member));
@@ -98,7 +98,7 @@ fn parse(text: &str) -> Result<EtcdAddress, AddressErrorKind> {
 /// Normalizes `HOST[:PORT]` to `HOST:PORT`. Returns `None` if the host or the port is invalid.
 fn parse_member(text: &str) -> Option<String> {
     let (host, port) = match text.rsplit_once(':') {
-        // The colon is part of an IPv6 address in brackets, which has no port.
+        // The last colon is inside a bracketed IPv6 address, so no port was given.
         Some(_) if text.ends_with(']') => (text, DEFAULT_PORT),
         Some((host, port)) => (host, port.parse().ok().filter(|port| *port > 0)?),
         None => (text, DEFAULT_PORT),

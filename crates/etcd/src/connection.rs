@@ -23,20 +23,20 @@ use crate::{ConnectError, EtcdAddress, TlsFiles, version};
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long establishing a connection to one member may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The interval of keep-alive pings. etcd closes a connection that pings more than once in five seconds, or
-/// that pings while it has no call or watch.
+/// The interval of keep-alive pings. It must not be shorter, because etcd closes a connection that pings more
+/// than once in five seconds. etcd also closes a connection that pings while it has no call or watch.
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// How long the response to a keep-alive ping may take.
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
-/// The maximum number of records in a page.
+/// The maximum number of records that one call of [`EtcdClient::page`] returns.
 const PAGE_SIZE: i64 = 500;
-/// How long [`Connection::open`] waits for etcd to elect a leader. A member that restarts, for example
-/// together with this machine, can cause an election.
+/// How long [`Connection::open`] waits for etcd to elect a leader. An election is likely if an etcd member
+/// has just restarted together with this machine.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
-/// The delay between two checks whether etcd has elected a leader.
+/// The delay between two checks for a leader.
 const LEADER_RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Part of a member's error message while it knows no leader.
+/// A substring of the error message that a member returns while it has no leader.
 const NO_LEADER: &str = "no leader";
 /// The error message for a call that has timed out.
 const TIMED_OUT: &str = "it took too long";
@@ -113,8 +113,8 @@ impl Connection {
                 MemberStatus::Version(version) => version::check(&version)?,
                 MemberStatus::VersionHidden => None,
                 MemberStatus::Unavailable(reason) => {
-                    // A sign of an election is more informative than an unreachable member, so keep that
-                    // error.
+                    // Keep an earlier error that suggests an election, because the caller retries only for
+                    // such errors. "No leader" is the clearest sign, so it replaces any other error.
                     if reason.contains(NO_LEADER) || !may_be_election(&problem) {
                         problem = reason;
                     }
@@ -161,7 +161,7 @@ impl Connection {
             Err(_) => Err(EtcdError::NoResponse(TIMED_OUT.to_owned())),
         };
 
-        // A concurrent call may already have failed over, and must not be overridden.
+        // Fail over to the next member, unless a concurrent call has already done so.
         if matches!(result, Err(EtcdError::NoResponse(_)))
             && self.active_member.load(Ordering::Relaxed) == index
         {
@@ -171,7 +171,7 @@ impl Connection {
     }
 }
 
-/// The result of asking one member for its status.
+/// The result of querying one member's status.
 enum MemberStatus {
     /// The member runs this version of etcd.
     Version(String),
@@ -203,14 +203,14 @@ impl EtcdClient for Connection {
         after: Option<&[u8]>,
         at: EtcdRevision,
     ) -> Result<Vec<EtcdRecord>, EtcdError> {
-        // Appending a zero byte to a key yields the next possible key.
+        // The range starts at the smallest key above `after`, which is `after` followed by a zero byte.
         let from = after.map_or_else(|| prefix.to_vec(), |after| [after, &[0]].concat());
         let options =
             GetOptions::new().with_range(prefix_end(prefix)).with_limit(PAGE_SIZE).with_revision(at);
 
         let mut response = retry_until_response(self.members.len() + 1, || {
             self.call(async |member| {
-                // A page is limited only by its number of records, so it can exceed the default message size.
+                // Lift gRPC's limit on the message size, because a page of large records can exceed it.
                 let mut client = member.kv_client().max_decoding_message_size(usize::MAX);
                 client.get(from.clone(), Some(options.clone())).await
             })

@@ -11,7 +11,7 @@ pub(crate) fn to_txn(transaction: &Transaction) -> Txn {
         conditions.push(Compare::mod_revision(key.clone(), CompareOp::Equal, *revision));
     }
 
-    // etcd has no "greater or equal" comparison.
+    // etcd has no "greater or equal" comparison, so compare with the revision before `earliest`.
     for (key, earliest) in &transaction.not_before {
         conditions.push(Compare::mod_revision(key.clone(), CompareOp::Greater, earliest - 1));
     }
@@ -72,7 +72,8 @@ pub(crate) fn to_event(event: &Event) -> Option<EtcdEvent> {
     Some(EtcdEvent { key: key_value.key().to_vec(), value, mod_revision: key_value.mod_revision() })
 }
 
-/// Returns the exclusive end of the range of all keys that start with `prefix`.
+/// Returns the exclusive end of the range of all keys that start with `prefix`. That is the prefix with its
+/// last byte incremented, after any trailing `0xff` bytes have been removed.
 pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {
@@ -82,7 +83,7 @@ pub(crate) fn prefix_end(prefix: &[u8]) -> Vec<u8> {
         }
     }
 
-    // etcd interprets a single zero byte as the end of the whole keyspace.
+    // No key is above all keys with this prefix, so return etcd's notation for an unbounded range.
     vec![0]
 }
 

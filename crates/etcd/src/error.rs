@@ -1,14 +1,14 @@
-//! The errors of connecting to etcd, and the classification of the errors of `etcd-client`.
+//! Defines the error for a failed connection to etcd, and classifies the errors that `etcd-client` returns.
 
 use etcd_client::Error;
 use strongroom_store::etcd::EtcdError;
 
 use crate::{TlsError, UnsupportedVersionError};
 
-/// Part of etcd's message when the user's roles don't allow a call.
+/// A substring of etcd's message when the user's roles don't allow a call.
 pub(crate) const PERMISSION_DENIED: &str = "permission denied";
 
-/// Parts of the other messages with which etcd rejects a request without executing it.
+/// Substrings of the other messages with which etcd rejects a request without executing it.
 const REJECTIONS: [&str; 5] = [
     "too many operations",
     "request is too large",

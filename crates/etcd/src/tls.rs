@@ -18,7 +18,8 @@ const PRIVATE_KEY: &str = "PRIVATE KEY";
 pub struct TlsFiles {
     /// The file with the CA certificates that etcd's members are verified against. `None` disables TLS.
     pub ca: Option<PathBuf>,
-    /// The files with the client's certificate and its private key, if etcd requires client authentication.
+    /// The paths of the client's certificate and of its private key, in that order. They are needed if etcd
+    /// requires client authentication.
     pub own: Option<(PathBuf, PathBuf)>,
 }
 
@@ -80,10 +81,10 @@ impl TlsFiles {
     }
 }
 
-/// Reads a file in DER or PEM, in any text encoding that editors use, and returns its content as normalized
-/// PEM.
+/// Reads a file in DER or PEM, and returns its content as normalized PEM. A PEM file may use any of the text
+/// encodings that editors commonly write.
 ///
-/// Of a PEM file, only the blocks whose label ends with `label` are kept, so `PRIVATE KEY` also selects
+/// From a PEM file, only the blocks whose label ends with `label` are kept, so `PRIVATE KEY` also selects
 /// `EC PRIVATE KEY`. A DER file becomes one block with `label`.
 fn read_pem(file: &Path, label: &'static str) -> Result<String, TlsError> {
     let bytes = strongroom_os::files::read_at_most(file, MAX_FILE_MIB)

@@ -13,6 +13,7 @@ pub struct UnsupportedVersionError {
 /// Checks the version that a member reports. Returns a warning if the version is supported but not
 /// recommended.
 pub(crate) fn check(version: &str) -> Result<Option<String>, UnsupportedVersionError> {
+    // The patterns are `[major, minor, patch]`, and `..N` matches any number below N.
     let problem = match parse(version) {
         [..3, ..] | [3, ..4, _] | [3, 5, ..6] => {
             return Err(UnsupportedVersionError { version: version.to_owned() });

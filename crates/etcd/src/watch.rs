@@ -25,8 +25,8 @@ pub(crate) struct ResumableWatch {
 pub(crate) struct AbortOnDrop(pub(crate) JoinHandle<()>);
 
 impl ResumableWatch {
-    /// Delivers events from the member whose index `active_member` holds. Returns when the connection is
-    /// dropped, or when etcd has compacted events that weren't delivered.
+    /// Delivers events from the currently active member, and switches members when `active_member` changes.
+    /// Returns when the connection is dropped, or when etcd has compacted events that weren't delivered.
     pub(crate) async fn run(mut self, members: Arc<Vec<Client>>, mut active_member: Receiver<usize>) {
         loop {
             let index = *active_member.borrow_and_update();
@@ -38,14 +38,15 @@ impl ResumableWatch {
                         tokio::time::sleep(RETRY_DELAY).await;
                     }
                 },
-                // Waiting for a failover fails only if the connection has been dropped.
+                // After a failover, loop to watch the new member. An error means that the connection, which
+                // holds the sender, has been dropped.
                 result = active_member.changed() => if result.is_err() { return },
             }
         }
     }
 
-    /// Delivers the events of one member. Returns `Ok` only if etcd has compacted events that weren't
-    /// delivered.
+    /// Delivers the events of one member until the watch ends. `Ok` means that etcd has compacted events that
+    /// weren't delivered, so the watch can't be resumed. After an error, it can.
     async fn watch_member(&mut self, member: &Client) -> Result<(), Error> {
         let options = WatchOptions::new()
             .with_range(prefix_end(&self.prefix))
@@ -64,8 +65,8 @@ impl ResumableWatch {
 
             let events: Vec<_> = response.events().iter().filter_map(to_event).collect();
             if let Some(last) = events.last() {
-                // More fragments of this revision may follow, so a restart must resume at the same revision.
-                // The watcher tolerates duplicate events.
+                // Resume at this revision, not the next one, because more fragments of it may follow. The
+                // watcher tolerates the resulting duplicate events.
                 self.from = last.mod_revision;
                 self.watcher.on_events(events);
             }

@@ -1,10 +1,15 @@
 //! The commit marker: a small file next to the store that records the last acknowledged state.
 //!
-//! A log with a corrupt end looks like one whose last write was interrupted, so sled opens it with an older
+//! sled can't distinguish a corrupt end of its log from an interrupted write, so it silently opens an older
 //! state. The marker detects that loss: each commit flushes its data, then flushes the marker, and only then
 //! is acknowledged. Data that is older than the marker must therefore be incomplete.
 //!
-//! The file has two slots, which are written alternately, so that a crash can corrupt only one of them.
+//! The file has two slots, which are written alternately, so that a crash can corrupt only one of them. The
+//! valid slot with the higher generation counts. Numbers are little-endian.
+//!
+//! ```text
+//! slot: magic (16) | generation (8) | revision (8) | digest (32) | SHA-256 of these fields (32) | padding
+//! ```
 
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Read};
@@ -22,6 +27,7 @@ const MAGIC: &[u8; 16] = b"strongroom wit 1";
 const SLOT_SIZE: usize = 4096;
 /// The length of the fields that a slot's checksum covers: magic, generation, revision and digest.
 const BODY_LEN: usize = 16 + 8 + 8 + 32;
+const CHECKSUM_LEN: usize = 32;
 
 /// The content of one of the marker's two slots.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +35,7 @@ struct Slot {
     /// The number of commits. Its parity decides which of the two slots is written.
     generation: u64,
     revision: Revision,
+    /// The digest of the store's [`State`]. The marker of a store in etcd keeps four numbers here instead.
     digest: Hash,
 }
 
@@ -43,8 +50,9 @@ pub(crate) struct CommitMarker {
 }
 
 impl CommitMarker {
-    /// Returns the path of the marker for the store in `dir`. The marker is outside the directory, so
-    /// restoring an old copy of the directory doesn't also restore an old marker.
+    /// Returns the path of the marker for the store in `dir`, which is `dir` with the suffix `.witness`. The
+    /// marker is outside the directory, so restoring an old copy of the directory doesn't also restore an old
+    /// marker.
     pub(crate) fn path_for(dir: &Path) -> PathBuf {
         let mut name = dir.file_name().unwrap_or_default().to_owned();
         name.push(".witness");
@@ -69,6 +77,7 @@ impl CommitMarker {
             .read_to_end(&mut bytes)
             .map_err(|error| StoreError::io("read", path, error))?;
 
+        // Ignore a slot that is corrupt, or that isn't at the position where its generation is written.
         let newest = bytes
             .chunks(SLOT_SIZE)
             .zip(0u64..)
@@ -138,11 +147,12 @@ impl CommitMarker {
         }
     }
 
-    /// Checks that the marker's path still refers to the open file, and that the file still contains the last
-    /// acknowledged state.
+    /// Checks that no other program has replaced or overwritten the marker: its path must still refer to the
+    /// open file, and the file must still contain the last acknowledged state.
     pub(crate) fn check_file(&self) -> Result<(), StoreError> {
         let is_at_path = files::status(&self.path).is_ok_and(|found| found.identity == self.identity);
 
+        // The digest is the last field of the slot's body.
         let mut digest = Hash::default();
         let offset = self.newest.offset() + (BODY_LEN - digest.len()) as u64;
         let has_state =
@@ -179,8 +189,8 @@ impl CommitMarker {
         (self.newest.revision, numbers)
     }
 
-    /// Records the revision of a store in etcd. The four `numbers` identify etcd's state, and are stored in
-    /// the slot's digest field.
+    /// Records the revision of a store in etcd, which has no [`State`]. The slot's digest field holds the
+    /// four `numbers` instead. `etcd/acknowledged.rs` defines their meaning.
     pub(crate) fn record_etcd_state(
         &mut self,
         revision: Revision,
@@ -212,7 +222,7 @@ impl Slot {
     }
 
     fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(BODY_LEN + 32);
+        let mut bytes = Vec::with_capacity(BODY_LEN + CHECKSUM_LEN);
         bytes.extend_from_slice(MAGIC);
         bytes.extend_from_slice(&self.generation.to_le_bytes());
         bytes.extend_from_slice(&self.revision.to_le_bytes());
@@ -224,7 +234,7 @@ impl Slot {
     /// Decodes a slot, or returns `None` if its checksum or magic is wrong.
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (body, rest) = bytes.split_at_checked(BODY_LEN)?;
-        if rest.get(..32)? != Sha256::digest(body).as_slice() {
+        if rest.get(..CHECKSUM_LEN)? != Sha256::digest(body).as_slice() {
             return None;
         }
 

@@ -1,4 +1,8 @@
-//! A wrapper around sled that converts panics into errors, and verifies the records that it reads.
+//! A wrapper around the embedded database sled. It converts panics into errors, and verifies the records that
+//! it reads.
+//!
+//! Each record is split into *parts*, and each part is one sled entry (see [`crate::layout`]). One more entry
+//! holds the [`State`], with the number of records and the sum of their hashes.
 
 use std::any::Any;
 use std::fs::{File, TryLockError};
@@ -15,8 +19,8 @@ use crate::disk::{self, data_file};
 use crate::fingerprint::{Hash, State, Sum, hash_record};
 use crate::layout::{STATE_KEY, part_count, split_entry_key};
 
-/// The size of sled's page cache, in bytes. Only commits use the cache, because nodes keep all records in
-/// memory.
+/// The size of sled's page cache, in bytes. It can be small, because callers keep all records in memory, and
+/// so only commits use the cache.
 const CACHE_SIZE: u64 = 16 * 1024 * 1024;
 /// The interval of sled's background cleaner, in milliseconds. The cleaner moves live pages out of old
 /// segments. Without it, the data file would never shrink.
@@ -70,14 +74,15 @@ impl Database {
         Ok(())
     }
 
-    /// Opens the database in `copy` without the cleaner. Errors refer to the original database in `dir`.
+    /// Opens a temporary `copy` of the database in `dir`, with the cleaner disabled. Error messages name
+    /// `dir`, because the user doesn't know the copy.
     pub(crate) fn open_copy(copy: &Path, dir: &Path) -> Result<Self, StoreError> {
         let db = guarded(dir, "open", || configuration(copy).flush_every_ms(None).open())?;
         Ok(Self { db: Some(db), dir: dir.to_owned() })
     }
 
     /// Reads the stored state without verifying it against the records. Returns `None` if it can't be
-    /// decoded.
+    /// decoded, and the default state if the store has never had a commit.
     pub(crate) fn state(&self) -> Result<Option<State>, StoreError> {
         let bytes = guarded(&self.dir, "read", || self.db()?.get(STATE_KEY))?;
         match bytes {
@@ -94,12 +99,12 @@ impl Database {
     /// [`StoreError::Damaged`] if the number or the hash sum of the records differs from the stored state.
     /// `visit` may already have been called with some of the records.
     pub(crate) fn scan(&self, mut visit: impl FnMut(Vec<u8>, Vec<u8>, Hash)) -> Result<State, StoreError> {
-        // sled loads pages lazily, so a corrupt page can cause a panic during the scan even though opening
-        // succeeded.
+        // Guard the scan too. sled loads pages lazily, so a corrupt page can cause a panic even after opening
+        // has succeeded.
         guarded(&self.dir, "read", || Ok(self.scan_entries(&mut visit)))?
     }
 
-    /// Waits until sled's cleaner has written its pages.
+    /// Waits until sled has written all pages that its cleaner has moved. This reveals the cleaner's errors.
     ///
     /// # Errors
     ///
@@ -159,11 +164,12 @@ struct Scanner<'a> {
     current: Option<PartialRecord>,
 }
 
-/// A record of which the first `parts` parts have been read.
+/// A record that is being reassembled.
 struct PartialRecord {
     key: Vec<u8>,
     value: Vec<u8>,
-    parts: usize,
+    /// The number of parts that `value` contains so far.
+    parts_read: usize,
 }
 
 impl<'a> Scanner<'a> {
@@ -174,36 +180,36 @@ impl<'a> Scanner<'a> {
     /// Processes the next entry. Entries must arrive in the order of their keys.
     fn add_entry(&mut self, entry_key: &[u8], bytes: &[u8]) -> Result<(), StoreError> {
         if entry_key == STATE_KEY {
-            self.state =
-                State::decode(bytes).ok_or_else(|| self.damaged("the record of its state is invalid"))?;
+            self.state = State::decode(bytes)
+                .ok_or_else(|| self.corruption_error("the record of its state is invalid"))?;
             return Ok(());
         }
 
-        let (key, part) =
-            split_entry_key(entry_key).ok_or_else(|| self.damaged("it has an entry of an unknown kind"))?;
+        let (key, part) = split_entry_key(entry_key)
+            .ok_or_else(|| self.corruption_error("it has an entry of an unknown kind"))?;
         if let Some(record) = &mut self.current
             && record.key == key
-            && record.parts == part
+            && record.parts_read == part
         {
             record.value.extend_from_slice(bytes);
-            record.parts += 1;
+            record.parts_read += 1;
             return Ok(());
         }
 
-        // The entry doesn't continue the current record, so it must start the next one.
+        // The entry doesn't continue the current record, so it must be the first part of the next one.
         if part != 0 {
-            return Err(self.damaged("part of a record is missing"));
+            return Err(self.corruption_error("part of a record is missing"));
         }
         self.finish_record()?;
-        self.current = Some(PartialRecord { key: key.to_owned(), value: bytes.to_vec(), parts: 1 });
+        self.current = Some(PartialRecord { key: key.to_owned(), value: bytes.to_vec(), parts_read: 1 });
         Ok(())
     }
 
     /// Checks that the current record is complete, and passes it to the visitor.
     fn finish_record(&mut self) -> Result<(), StoreError> {
-        let Some(PartialRecord { key, value, parts }) = self.current.take() else { return Ok(()) };
-        if parts != part_count(value.len()) {
-            return Err(self.damaged("a record doesn't have the parts that its size demands"));
+        let Some(PartialRecord { key, value, parts_read }) = self.current.take() else { return Ok(()) };
+        if parts_read != part_count(value.len()) {
+            return Err(self.corruption_error("a record doesn't have the parts that its size demands"));
         }
 
         let hash = hash_record(&key, &value);
@@ -218,7 +224,7 @@ impl<'a> Scanner<'a> {
         self.finish_record()?;
 
         if self.count != self.state.count || self.sum != self.state.sum {
-            return Err(self.damaged(&format!(
+            return Err(self.corruption_error(&format!(
                 "its records aren't those of revision {} ({} were read, {} written)",
                 self.state.revision, self.count, self.state.count
             )));
@@ -226,7 +232,7 @@ impl<'a> Scanner<'a> {
         Ok(self.state)
     }
 
-    fn damaged(&self, what: &str) -> StoreError {
+    fn corruption_error(&self, what: &str) -> StoreError {
         StoreError::damaged(&data_file(self.dir), what)
     }
 }
@@ -239,15 +245,18 @@ fn configuration(dir: &Path) -> sled::Config {
         .use_compression(false)
 }
 
-/// Returns the configuration for temporary homes, in which sled writes each commit to its file but doesn't
-/// flush it. sled still flushes when it opens a file that contains commits, and when it truncates the file.
+/// Returns the configuration for a temporary home directory, which need not survive a power failure. sled
+/// then writes each commit to its file, but doesn't flush it. sled still flushes when it opens a file that
+/// contains commits, and when it truncates the file.
 ///
-/// The cleaner is disabled, because it flushes at each interval. Commits also move pages out of old segments.
+/// The cleaner is disabled, because it would flush at each interval. Old segments are still freed, because
+/// commits move pages out of them too.
 fn unflushed_configuration(dir: &Path) -> sled::Config {
     let configuration = configuration(dir).flush_every_ms(None).temporary(true);
 
-    // sled deletes a temporary database when the last reference to its configuration is dropped, but this
-    // database must outlive the daemon. Leaking a reference prevents the deletion, and costs about 300 bytes.
+    // `temporary` is set only because it disables flushing. It also makes sled delete the database when the
+    // last reference to the configuration is dropped, but this database must outlive the daemon. Leaking a
+    // reference prevents the deletion, and costs about 300 bytes.
     std::mem::forget(configuration.clone());
     configuration
 }

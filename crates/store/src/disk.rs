@@ -1,4 +1,5 @@
-//! File system operations around sled: directories, the store's lock, snapshot files and free space.
+//! File system operations for a store in sled: directories, the store's lock, sled's snapshot files and free
+//! space.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -8,11 +9,11 @@ use strongroom_os::files::{self, PRIVATE_DIRECTORY};
 
 use crate::StoreError;
 
-/// The disk space that commits leave free, in bytes. sled needs space in the background, because it writes
-/// segments of 512 KiB and moves pages out of old segments.
+/// The disk space that commits must leave free, in bytes. sled needs this space for its background work: it
+/// moves pages out of old segments, and writes new segments of 512 KiB.
 pub(crate) const RESERVED_SPACE: u64 = 8 * 1024 * 1024;
-/// The disk space that a commit may need, as a multiple of its size. sled also rewrites the pages around the
-/// changed records.
+/// The disk space that a commit may need, as a multiple of its size. It is more than the size, because sled
+/// also rewrites the pages around the changed records.
 const WRITE_AMPLIFICATION: u64 = 4;
 
 /// Returns the path of sled's data file in the store directory `dir`.
@@ -88,7 +89,7 @@ pub(crate) fn list_snapshots(dir: &Path) -> Result<Vec<String>, StoreError> {
     Ok(names)
 }
 
-/// Returns whether the file name of a snapshot marks it as still being written.
+/// Returns whether a snapshot's file name has the suffix that sled uses while it writes the file.
 pub(crate) fn is_unfinished_snapshot(name: &str) -> bool {
     name.ends_with(".generating")
 }
@@ -125,6 +126,7 @@ pub(crate) fn file_len(path: &Path) -> Result<u64, StoreError> {
 /// Flushes a file and evicts it from the page cache, so that the next read returns what is really on disk.
 /// Without the eviction, a restart after a failed flush would read cached pages that were never written.
 pub(crate) fn sync_and_evict(path: &Path) -> Result<(), StoreError> {
+    // A temporary home directory is never flushed, so it has no failed flush to recover from.
     if !files::is_flushed(path) {
         return Ok(());
     }
@@ -150,7 +152,8 @@ pub(crate) fn check_space(dir: &Path, size: usize) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Returns the error for a write that failed because the disk is full.
+/// Returns the error for a write that failed because the disk is full. The space that the write needed is
+/// unknown, so the error reports the reserve, but never less than the free space.
 pub(crate) fn full_error(dir: &Path) -> StoreError {
     let free = free_space(dir).unwrap_or(0);
     StoreError::Full { dir: dir.to_owned(), needed: RESERVED_SPACE.max(free), free }

@@ -1,4 +1,7 @@
 //! The errors of a store.
+//!
+//! Some of them refer to the *commit marker*, a file next to the store that records the last acknowledged
+//! revision. A store is *poisoned* if it rejects all calls because the content of the disk is unknown.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -47,7 +50,7 @@ pub enum StoreError {
         file: PathBuf,
         /// A description of the corruption.
         what: String,
-        /// Tells the user how to recover.
+        /// Advice on how to recover.
         hint: String,
     },
     /// The data is older than the last acknowledged state, because commits were lost or an old copy was
@@ -64,7 +67,7 @@ pub enum StoreError {
         have: Revision,
         /// The last acknowledged revision, from the commit marker.
         acknowledged: Revision,
-        /// Tells the user how to recover.
+        /// Advice on how to recover.
         hint: String,
     },
     /// The commit isn't based on the store's current revision. Nothing has changed.
@@ -126,8 +129,8 @@ pub enum StoreError {
 /// Classifies a [`StoreError`] by its effect on the data, so that callers can choose the advice for the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreErrorKind {
-    /// No data is known to be lost. The store opens when the cause is gone, such as a full disk, a lock or a
-    /// missing permission.
+    /// No data is known to be lost. The store can be opened once the cause is fixed, such as a full disk, a
+    /// lock or a missing permission.
     Temporary,
     /// Only the commit marker is wrong. [`SledStore::accept`](crate::SledStore::accept) writes a new one.
     Marker,
@@ -186,8 +189,8 @@ impl StoreError {
 const RESTORE_HINT: &str = "restore the newest backup (docs/guides/backups.md)";
 const MARKER_HINT: &str = "this file holds no data, and `strongroom store accept` writes a new one";
 
-/// Returns whether `file` is a commit marker. The markers for the backup list and the AWS APIs' records in
-/// etcd end in `.records`, and all others in `.witness`.
+/// Returns whether `file` is a commit marker. Most markers have the extension `witness`. The extension is
+/// `records` if the store is in etcd and holds the list of backups or an AWS API's records.
 fn is_marker(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension == "witness" || extension == "records")
 }

@@ -16,7 +16,8 @@ pub(crate) type Hash = [u8; 32];
 /// Returns the hash of a record. The hash includes the key's length, so moving bytes between the key and the
 /// value changes it.
 pub(crate) fn hash_record(key: &[u8], value: &[u8]) -> Hash {
-    // Opening a store hashes all records, and on CPUs without SHA instructions `ring` is the faster choice.
+    // This uses `ring` instead of `sha2`, because opening a store hashes all records, and `ring` is faster on
+    // CPUs without SHA instructions.
     let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
     for part in [b"strongroom record 1", &(key.len() as u64).to_le_bytes()[..], key, value] {
         hash.update(part);
@@ -67,13 +68,14 @@ pub(crate) struct State {
 impl State {
     const VERSION: u32 = 1;
     /// The length of the encoded fields: version, generation, revision, count, sum and previous digest.
-    const LEN: usize = 4 + 8 + 8 + 8 + 32 + 32;
+    const FIELDS_LEN: usize = 4 + 8 + 8 + 8 + 32 + 32;
 
-    /// Returns the digest for the commit marker.
+    /// Returns a digest of all fields, which identifies this state. The commit marker stores it.
     pub(crate) fn digest(&self) -> Hash {
         Sha256::new().chain_update(b"strongroom state 1").chain_update(self.encode_fields()).finalize().into()
     }
 
+    /// Encodes the fields, with numbers in little-endian, followed by their digest as a checksum.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = self.encode_fields();
         bytes.extend_from_slice(&self.digest());
@@ -82,12 +84,13 @@ impl State {
 
     /// Decodes the result of [`Self::encode`], or returns `None` if the bytes are corrupt.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let (fields, digest) = bytes.split_at_checked(Self::LEN)?;
+        let (fields, digest) = bytes.split_at_checked(Self::FIELDS_LEN)?;
         let (version, fields) = fields.split_first_chunk::<4>()?;
         if u32::from_le_bytes(*version) != Self::VERSION {
             return None;
         }
 
+        // The seven numbers are the generation, the revision, the count and the four limbs of the sum.
         let (numbers, previous) = fields.split_last_chunk()?;
         let numbers: &[[u8; 8]; 7] = numbers.as_chunks().0.try_into().ok()?;
         let [generation, revision, count, sum @ ..] = numbers.map(u64::from_le_bytes);
@@ -100,7 +103,7 @@ impl State {
     }
 
     fn encode_fields(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(Self::LEN + 32);
+        let mut bytes = Vec::with_capacity(Self::FIELDS_LEN + size_of::<Hash>());
         bytes.extend_from_slice(&Self::VERSION.to_le_bytes());
         for number in [self.generation, self.revision, self.count].iter().chain(&self.sum.0) {
             bytes.extend_from_slice(&number.to_le_bytes());

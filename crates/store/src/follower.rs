@@ -14,9 +14,11 @@ const EVENTS_TIMEOUT: Duration = Duration::from_millis(250);
 /// The delay after a failure to read other daemons' commits.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// A thread that keeps a component's records up to date with the commits of other daemons.
+/// A thread that applies the commits of other daemons to a set of [`Records`](crate::Records). It also sends
+/// the heartbeats that show the other daemons that this one is running.
 ///
-/// Dropping the follower stops the thread and leaves the store, so other daemons no longer wait for this one.
+/// Dropping the follower stops the thread and deregisters this daemon from the store, so that the commits of
+/// other daemons no longer wait for it.
 pub struct StoreFollower {
     store: Arc<dyn Store>,
     should_stop: Arc<AtomicBool>,
@@ -35,8 +37,11 @@ impl StoreFollower {
         catch_up: impl Fn() -> Result<T, E> + Send + 'static,
     ) -> io::Result<Option<Self>> {
         let Some(shared) = store.shared() else { return Ok(None) };
+
+        // Catch up and send a heartbeat first, so that the caller can serve requests as soon as this returns.
+        // If catching up fails, the thread retries.
         try_catch_up(&catch_up);
-        shared.heartbeat(true);
+        shared.heartbeat_now();
 
         let should_stop = Arc::new(AtomicBool::new(false));
         let thread = thread::Builder::new().name("records".to_owned()).spawn({
@@ -70,7 +75,7 @@ fn follow<T, E: Display>(store: &dyn Store, should_stop: &AtomicBool, catch_up: 
         if !try_catch_up(&catch_up) {
             thread::sleep(RETRY_DELAY);
         }
-        shared.heartbeat(false);
+        shared.heartbeat_if_scheduled();
     }
 }
 

@@ -1,23 +1,30 @@
 //! Maps records to the entries of sled's tree.
 //!
-//! sled writes a page (up to 17 entries, plus those of a merged page) as one log message. A message above 128
-//! KiB goes into a separate file in `blobs/`, which isn't made durable by flushing `db`. To stay below that
-//! size, each value is split into small parts, and each part is an entry of its own.
+//! sled writes a page (up to 17 entries, plus those of a merged page) as one log message. A message above
+//! 128 KiB goes into a separate file in `blobs/`, so flushing sled's data file wouldn't make it durable. To
+//! stay below that size, each value is split into small *parts*, and each part is an entry of its own.
+//!
+//! ```text
+//! entry key: "r" | key length (2, big-endian) | record's key | part number (2, big-endian)
+//! ```
 
 use crate::MAX_KEY;
 
 /// The key of the entry that holds the store's [`State`](crate::fingerprint::State).
 pub(crate) const STATE_KEY: &[u8] = b"m/state";
-/// The maximum size of a part, in bytes. Even with the longest key, 20 entries of this size stay below 128
-/// KiB.
+/// The maximum size of a part, in bytes. Even with the longest key, 20 entries of this size stay below
+/// 128 KiB.
 pub(crate) const MAX_PART_SIZE: usize = 6 * 1024;
 
 /// The first byte of the key of each entry that holds a part of a record.
 const RECORD_TAG: u8 = b'r';
 
+/// The number of bytes that an entry key has in addition to the record's key.
+const ENTRY_KEY_OVERHEAD: usize = 1 + 2 + 2;
+
 /// Splits a value into parts. An empty value has one empty part.
 pub(crate) fn parts(value: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let empty_part: Option<&[u8]> = value.is_empty().then_some(&[]);
+    let empty_part: Option<&[u8]> = if value.is_empty() { Some(&[]) } else { None };
     empty_part.into_iter().chain(value.chunks(MAX_PART_SIZE))
 }
 
@@ -31,7 +38,7 @@ pub(crate) fn part_count(len: usize) -> usize {
 /// The record's key is prefixed with its length. That keeps the parts of a record adjacent in the tree, and
 /// keeps the entries of different records from colliding.
 pub(crate) fn entry_key(key: &[u8], part: usize) -> Vec<u8> {
-    let mut entry = Vec::with_capacity(key.len() + 5);
+    let mut entry = Vec::with_capacity(key.len() + ENTRY_KEY_OVERHEAD);
     entry.push(RECORD_TAG);
     entry.extend_from_slice(&(key.len() as u16).to_be_bytes());
     entry.extend_from_slice(key);

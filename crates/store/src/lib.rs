@@ -1,9 +1,10 @@
 //! Storage for committed state: the [`Store`] trait, and its implementations in sled, in [`etcd`], in a
 //! single file and in memory.
 //!
-//! A store holds records (key-value pairs) and a revision. A change is on disk before [`Store::commit`]
-//! returns. [`Store::load`] returns exactly the committed state or an error, never an older state or a
-//! partial commit. `docs/internals/storage.md` explains how these guarantees are met.
+//! A store holds records (key-value pairs) and a revision. A *change* is a list of writes, and advances the
+//! revision by one. A *commit* applies several changes atomically, and they are on disk before
+//! [`Store::commit`] returns. [`Store::load`] returns exactly the committed state or an error, never an older
+//! state or a partial commit. `docs/internals/storage.md` explains how these guarantees are met.
 
 #![forbid(unsafe_code)]
 
@@ -88,7 +89,7 @@ pub trait Store: Send + Sync {
     ///
     /// Nothing has changed after [`StoreError::Conflict`] (`base` isn't the store's revision),
     /// [`StoreError::TooLarge`], [`StoreError::Full`] or [`StoreError::Detached`]. After any other error it
-    /// is unknown whether the changes are durable, so the store is poisoned and must be reopened.
+    /// is unknown whether the changes are durable, so the store rejects all calls until it is reopened.
     fn commit(&self, base: Revision, changes: &[Vec<Write>]) -> Result<Revision, StoreError>;
 
     /// Commits `writes` like [`Self::commit`], but sets the store's revision to `revision`. This lets a copy
@@ -108,7 +109,8 @@ pub trait Store: Send + Sync {
     /// Returns the size of the commits into which callers should split bulk writes. The store also accepts
     /// larger commits.
     fn batch_limit(&self) -> BatchLimit {
-        // sled holds a process-wide lock while it applies a batch, so a large batch blocks all other stores.
+        // The default is small, because sled holds a process-wide lock while it applies a batch. A large
+        // batch would block all other stores.
         BatchLimit { records: 1024, bytes: 256 * 1024 }
     }
 }

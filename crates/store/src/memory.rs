@@ -46,7 +46,7 @@ impl MemoryStore {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // Poisoning can be ignored, because no code panics while the content is partly changed.
+        // A poisoned mutex is safe to use, because no code panics while the content is partly changed.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

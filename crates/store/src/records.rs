@@ -1,4 +1,5 @@
-//! Keeps a component's in-memory records consistent with a store that other daemons may also write to.
+//! Keeps a set of records in memory, consistent with a store that other daemons may also write to. A
+//! *component* of the daemon, such as an emulated AWS API, defines the set by implementing [`RecordSet`].
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard, RwLockUpgradab
 
 use crate::{Commit, Events, Revision, SharedStore, Snapshot, Store, StoreError, Write};
 
-/// How often a change is attempted while it keeps conflicting with commits of other daemons.
+/// How many times a change is attempted while it keeps conflicting with commits of other daemons.
 const MAX_ATTEMPTS: usize = 100;
 /// After a conflict, how long a change waits to receive the other daemon's commit before it is retried.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -20,8 +21,8 @@ pub trait RecordSet: Sized {
     /// The component's error type.
     type Error: From<RecordsError>;
 
-    /// Returns a new set without records. During a reload, the new set receives all records of the store, and
-    /// then replaces `self`.
+    /// Returns a new, empty set, and leaves `self` unchanged. During a reload, the new set receives all
+    /// records of the store, and then replaces `self`.
     fn emptied(&self) -> Self;
 
     /// Converts a change into the write that stores it.
@@ -94,8 +95,8 @@ impl RecordsError {
 /// those commits, and reports to the other daemons which revision this daemon has applied.
 pub struct Records<S> {
     store: Arc<dyn Store>,
-    /// A change holds the upgradable lock while it commits. So changes are serialized, but readers never wait
-    /// for the disk.
+    /// A change holds the upgradable lock while it commits, and upgrades it only to apply the result. So
+    /// changes are serialized, but readers never wait for the disk.
     memory: RwLock<Memory<S>>,
 }
 
@@ -111,12 +112,12 @@ pub struct Attempt<'a, S> {
     store: &'a dyn Store,
     memory: RwLockUpgradableReadGuard<'a, Memory<S>>,
     has_committed: bool,
-    /// The revision of another daemon's commit with which this attempt has conflicted.
+    /// If this attempt has conflicted with another daemon's commit, the revision of that commit.
     conflict: Option<Revision>,
 }
 
 impl<S: RecordSet> Records<S> {
-    /// Creates the records without reading the store. The first change or [`Self::catch_up`] loads them.
+    /// Wraps `store` without reading it. The first change or [`Self::catch_up`] loads the records.
     pub fn new(store: Arc<dyn Store>, empty: S) -> Self {
         Self { store, memory: RwLock::new(Memory { set: empty, revision: 0, must_load: true }) }
     }
@@ -182,8 +183,8 @@ impl<S: RecordSet> Records<S> {
         self.start_attempt().catch_up()
     }
 
-    /// Calls `plan` with the latest records, waits until all daemons have applied what `plan` has committed,
-    /// and returns the result of `plan`.
+    /// Calls `plan`, which inspects the latest records and may commit changes. Then waits until all daemons
+    /// have applied those changes, and returns the result of `plan`.
     ///
     /// If a commit conflicts with another daemon's, the result is dropped and `plan` is called again. Earlier
     /// commits of the dropped attempt stay in effect. The caller must not hold a lock that
@@ -217,8 +218,8 @@ impl<S: RecordSet> Records<S> {
     }
 
     /// Like [`Self::change`], but doesn't wait for other daemons. The thread of a
-    /// [`StoreFollower`](crate::StoreFollower) must use this method, because other daemons wait for that
-    /// thread.
+    /// [`StoreFollower`](crate::StoreFollower) must use this method. Other daemons wait for that thread, so
+    /// two such threads could otherwise wait for each other.
     ///
     /// # Errors
     ///
@@ -251,6 +252,7 @@ impl<S: RecordSet> Records<S> {
                 return Ok((result, has_committed));
             };
 
+            // Release the lock, and wait for the conflicting commit to arrive. The next attempt applies it.
             drop(attempt);
             shared.wait_for(revision, CATCH_UP_TIMEOUT);
         }
@@ -344,12 +346,13 @@ impl<S: RecordSet> Attempt<'_, S> {
             return Ok(false);
         };
 
-        // The store returns each commit only once, so only a full reload can recover from a failure here.
         let result = match events {
             Ok(Events::Commits(commits)) => self.receive(commits),
             Ok(Events::Reload) => self.load(),
             Err(error) => Err(RecordsError::Store(error).into()),
         };
+
+        // After a failure, reload everything next time, because the store returns each commit only once.
         self.memory.with_upgraded(|memory| memory.must_load = result.is_err());
         result?;
 

@@ -1,8 +1,12 @@
-//! The store in the home directory, built on sled 0.34.
+//! The store in the home directory, built on the embedded database sled 0.34.
 //!
 //! An acknowledged commit must survive a power failure, and lost data must be noticed. Both guarantees come
-//! from this module, not from the database's own flush: the module calls `fsync` on the data file, and
-//! verifies the content against a commit marker. `docs/internals/storage.md` describes the protocol.
+//! from this module, not from the database's own flush. The module calls `fsync` on the data file, and
+//! verifies the content against the *commit marker*, a separate file with the last acknowledged state.
+//! `docs/internals/storage.md` describes the protocol.
+//!
+//! sled's *cleaner* is a background thread that compacts the data file. If it runs out of disk space, sled
+//! rejects all further calls, and the database must be reopened.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -49,9 +53,10 @@ pub struct SledStore {
 struct Inner {
     /// `None` while the disk is too full to reopen the database, and permanently once the store is poisoned.
     database: Option<Database>,
-    poisoned: bool,
+    /// Whether an error has left the content of the disk unknown, so that the store rejects all calls.
+    is_poisoned: bool,
     /// A second descriptor of sled's data file, through which this store calls `fsync` and sees its errors.
-    data: File,
+    data_handle: File,
     /// The identity of the data file, and its length when it was last checked.
     data_status: files::Status,
     /// Whether another program has written into the data file.
@@ -61,7 +66,7 @@ struct Inner {
     index: Index,
     /// The records that were verified during opening. They are cached for the first load, unless a commit
     /// comes first.
-    verified: Option<Records>,
+    verified_records: Option<Records>,
     #[cfg(test)]
     hooks: tests::Hooks,
 }
@@ -74,6 +79,7 @@ type Index = HashMap<Box<[u8]>, IndexEntry>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct IndexEntry {
     hash: Hash,
+    /// The number of sled entries that the record's value is split into.
     parts: u16,
 }
 
@@ -86,7 +92,7 @@ impl IndexEntry {
 impl Store for SledStore {
     fn load(&self) -> Result<Snapshot, StoreError> {
         let mut inner = self.lock()?;
-        if let Some(records) = inner.verified.take() {
+        if let Some(records) = inner.verified_records.take() {
             return Ok(inner.snapshot(records));
         }
 
@@ -99,7 +105,7 @@ impl Store for SledStore {
         let scanned = inner.database()?.scan(|key, value, _| records.push((key, value)));
         match scanned {
             Ok(state) if state == inner.state => Ok(inner.snapshot(records)),
-            Ok(_) => Err(inner.poison(state_mismatch(&self.dir))),
+            Ok(_) => Err(inner.poison(state_mismatch_error(&self.dir))),
             Err(full @ StoreError::Full { .. }) => inner.load_copy(&self.dir).ok_or(full),
             Err(error) => Err(inner.poison(error)),
         }
@@ -128,9 +134,9 @@ impl SledStore {
         revision: Revision,
     ) -> Result<Revision, StoreError> {
         let mut inner = self.lock()?;
-        inner.verified = None;
+        inner.verified_records = None;
         inner.check_files(&self.dir)?;
-        if inner.poisoned {
+        if inner.is_poisoned {
             return Err(StoreError::Poisoned);
         }
 
@@ -143,11 +149,11 @@ impl SledStore {
 
         inner.ensure_ready(&self.dir)?;
         let prepared = inner.prepare(&write_set, revision);
-        if let Err(error) = inner.write(prepared.batch, &prepared.state, &self.dir) {
+        if let Err(error) = inner.write_durably(prepared.batch, &prepared.state, &self.dir) {
             return Err(inner.poison(error));
         }
 
-        // The commit is durable, so the state in memory can follow.
+        // Update the state in memory only now that the commit is durable.
         for (key, entry) in prepared.entries {
             match entry {
                 Some(entry) => inner.index.insert(key.into(), entry),
@@ -155,7 +161,8 @@ impl SledStore {
             };
         }
         inner.state = prepared.state;
-        inner.data_status = files::status_of(&inner.data).unwrap_or(inner.data_status);
+        // Record the file's new length, against which the next commit checks for a truncation.
+        inner.data_status = files::status_of(&inner.data_handle).unwrap_or(inner.data_status);
         self.acknowledged.store(inner.state.revision, Ordering::Relaxed);
         Ok(inner.state.revision)
     }
@@ -177,7 +184,7 @@ impl Inner {
     /// The caller holds the lock, so no commit is in progress, and the reopened database must have exactly
     /// the state that this process wrote.
     fn ensure_ready(&mut self, dir: &Path) -> Result<(), StoreError> {
-        if self.poisoned {
+        if self.is_poisoned {
             return Err(StoreError::Poisoned);
         }
 
@@ -189,7 +196,9 @@ impl Inner {
             }
         }
 
-        disk::check_space(dir, 0)?;
+        // Reopening is pointless until at least the reserved space is free again.
+        let commit_size = 0;
+        disk::check_space(dir, commit_size)?;
         tracing::warn!(dir = %dir.display(), "sled's cleaner ran out of space; opening the store again");
         self.reopen(dir)
     }
@@ -212,15 +221,16 @@ impl Inner {
 
     /// Opens the database after checking, on a copy, that it has the state that this process wrote.
     fn verify_and_open(&self, dir: &Path) -> Result<Database, StoreError> {
+        // Only the state is needed, so the records are discarded.
         let trial = Trial::run(dir, |(), _, _, _| ())?;
         if trial.state != self.state {
-            return Err(state_mismatch(dir));
+            return Err(state_mismatch_error(dir));
         }
         startup::open_verified(dir, &trial)
     }
 
     /// Reads the records from a copy of the data file. This keeps backups possible after the database has
-    /// stopped because the disk is full.
+    /// stopped because the disk is full. Returns `None` if the copy can't be read, or has a different state.
     fn load_copy(&mut self, dir: &Path) -> Option<Snapshot> {
         // File locks are mandatory on Windows, so the database must be closed before its data file can be
         // copied. A timeout is ignored, because other systems can copy the file anyway.
@@ -283,7 +293,7 @@ impl Inner {
     }
 
     /// Makes a batch durable: first the data, then the commit marker.
-    fn write(&mut self, batch: Batch, state: &State, dir: &Path) -> Result<(), StoreError> {
+    fn write_durably(&mut self, batch: Batch, state: &State, dir: &Path) -> Result<(), StoreError> {
         self.database()?.write(batch)?;
         self.flush_data(dir).map_err(|error| StoreError::io("flush", &data_file(dir), error))?;
         self.marker.record(state)
@@ -293,15 +303,15 @@ impl Inner {
     fn flush_data(&mut self, dir: &Path) -> io::Result<()> {
         #[cfg(test)]
         self.hooks.before_flush(&self.marker)?;
-        files::flush(&self.data, dir)
+        files::flush(&self.data_handle, dir)
     }
 
     /// Stops the store permanently, because the content of the disk is unknown. A failed flush is never
     /// retried: the kernel may have dropped the pages that it couldn't write.
     fn poison(&mut self, error: StoreError) -> StoreError {
         tracing::error!(%error, "the store no longer accepts writes");
-        self.poisoned = true;
-        // While the database is open, its cleaner would keep writing to the disk.
+        self.is_poisoned = true;
+        // Close the database, because its cleaner would otherwise keep writing to the disk.
         self.close();
         error
     }
@@ -319,12 +329,12 @@ impl fmt::Debug for Inner {
         f.debug_struct("Inner")
             .field("revision", &self.state.revision)
             .field("records", &self.state.count)
-            .field("poisoned", &self.poisoned)
+            .field("poisoned", &self.is_poisoned)
             .finish_non_exhaustive()
     }
 }
 
 /// Returns the error for a database whose state differs from the last commit of this process.
-fn state_mismatch(dir: &Path) -> StoreError {
+fn state_mismatch_error(dir: &Path) -> StoreError {
     StoreError::damaged(dir, "what is read isn't what this process wrote")
 }

@@ -16,9 +16,9 @@ use crate::database::Database;
 use crate::disk::{self, data_file};
 use crate::fingerprint::{Hash, State};
 
-/// A data file up to this size, in bytes, is always copied into memory. A larger file is copied to disk if
-/// there is enough space.
-const MAX_IN_MEMORY: u64 = 256 * 1024 * 1024;
+/// A data file up to this size, in bytes, is copied into memory where the system supports that. A larger file
+/// is copied to disk, unless the disk has too little space.
+const MAX_IN_MEMORY_SIZE: u64 = 256 * 1024 * 1024;
 
 /// A callback that adds a record's key, value and hash to an accumulator.
 type Collect<T> = fn(&mut T, Vec<u8>, Vec<u8>, Hash);
@@ -29,16 +29,17 @@ pub(crate) struct Trial<T> {
     pub(crate) state: State,
     /// What the caller's [`Collect`] function has accumulated from the records.
     pub(crate) records: T,
-    /// Whether the copy was opened with sled's snapshot files.
+    /// Whether the copy was opened with sled's snapshot files, which only speed up opening.
     has_snapshots: bool,
-    /// The content of sled's `conf` file, as sled generated it for the copy.
+    /// The content of sled's settings file `conf`, as sled generated it for the copy. The store's own file
+    /// must have the same content.
     conf: Vec<u8>,
 }
 
 /// The temporary directory that holds the copy. It is removed on drop.
 struct ScratchDir {
     dir: PathBuf,
-    /// The in-memory file that the copy's data file links to, if the copy is in memory.
+    /// If the copy is in memory, the anonymous file that holds it. The directory then has only a link to it.
     memory: Option<File>,
 }
 
@@ -58,8 +59,8 @@ impl<T: Default> Trial<T> {
         snapshots.retain(|name| !disk::is_unfinished_snapshot(name));
 
         match Self::read_with_fallback(dir, &scratch_path, &snapshots, collect) {
-            // The corruption may be limited to a snapshot. Retrying without snapshots is safe, because the
-            // caller still checks the result against the commit marker.
+            // Retry without the snapshots, in case only a snapshot is corrupt. This can't hide lost commits,
+            // because the caller still checks the result against the last acknowledged state.
             Err(StoreError::Damaged { .. }) if !snapshots.is_empty() => {
                 let trial = Self::read_with_fallback(dir, &scratch_path, &[], collect)?;
                 tracing::warn!("{} was read without snap.*, which doesn't fit its data", dir.display());
@@ -115,7 +116,7 @@ impl<T: Default> Trial<T> {
         let data = data_file(dir);
         let len = disk::file_len(&data)?;
         let in_memory =
-            len <= MAX_IN_MEMORY || disk::free_space(scratch_path)? < len + 2 * disk::RESERVED_SPACE;
+            len <= MAX_IN_MEMORY_SIZE || disk::free_space(scratch_path)? < len + 2 * disk::RESERVED_SPACE;
         scratch.copy_data(&data, in_memory).map_err(|error| StoreError::io("copy", &data, error))?;
 
         let blobs = disk::list_dir(&dir.join("blobs"))?.into_iter().map(|name| format!("blobs/{name}"));
@@ -137,13 +138,14 @@ impl<T: Default> Trial<T> {
 impl ScratchDir {
     fn create(dir: &Path) -> io::Result<Self> {
         files::create_directory(dir, PRIVATE_DIRECTORY)?;
+        // Create the guard right away, so that the directory is removed if the next step fails.
         let scratch = Self { dir: dir.to_owned(), memory: None };
         fs::create_dir(dir.join("blobs"))?;
         Ok(scratch)
     }
 
-    /// Copies the data file into this directory. An in-memory copy needs no disk space, and its flushes are
-    /// free.
+    /// Copies the data file into this directory, or into memory if `in_memory` is set and the system supports
+    /// it. An in-memory copy needs no disk space, and flushing it takes no time.
     fn copy_data(&mut self, data: &Path, in_memory: bool) -> io::Result<()> {
         let copy = data_file(&self.dir);
         if in_memory && let Some(memory) = files::create_in_memory("strongroom-trial", &copy) {

@@ -9,8 +9,8 @@ use crate::{MAX_COMMIT, MAX_KEY, MAX_VALUE, Revision, StoreError, Write};
 /// The final value of each key that a commit writes. `None` deletes the record.
 pub(crate) type WriteSet<'a> = BTreeMap<&'a [u8], Option<&'a [u8]>>;
 
-/// Checks that a commit is based on the store's `revision` and within the size limits, and returns its
-/// writes.
+/// Checks that a commit is based on the store's current `revision`, and is within the size limits. Returns
+/// the last write of each key.
 pub(crate) fn validate_commit<'a>(
     base: Revision,
     revision: Revision,
@@ -27,6 +27,7 @@ pub(crate) fn validate_commit<'a>(
         commit_size += write.size();
 
         check_size("key", write.key.len(), MAX_KEY)?;
+        // SoftHSM mode allows larger values than a cluster does.
         check_size("value", value_size, leniency::max_size(MAX_VALUE))?;
         check_size("commit", commit_size, MAX_COMMIT)?;
         if write.key.is_empty() {

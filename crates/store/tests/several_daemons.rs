@@ -30,7 +30,7 @@ fn open_with<C: EtcdClient + 'static>(client: &Arc<C>, daemon: u8) -> Arc<EtcdSt
     let store = open_at(client, daemon, &[daemon], &MemoryMarker::default()).unwrap();
     let revision = store.load().unwrap().revision;
     store.set_applied(revision);
-    store.heartbeat(true);
+    store.heartbeat_now();
     store
 }
 
@@ -79,17 +79,17 @@ fn a_commit_waits_until_the_others_have_it() {
         assert_eq!(commits(&two).len(), 1);
         let told = Instant::now();
         two.set_applied(1);
-        two.heartbeat(false);
+        two.heartbeat_if_scheduled();
         assert!(settled.join().unwrap() >= told);
     });
     // Alone, a daemon tells nothing.
     two.leave();
     one.set_applied(1);
-    one.heartbeat(false);
+    one.heartbeat_if_scheduled();
     one.commit(1, &[put("a", b"2")]).unwrap();
     let before = client.transact(&Default::default()).unwrap().revision;
     one.set_applied(2);
-    one.heartbeat(false);
+    one.heartbeat_if_scheduled();
     assert_eq!(client.transact(&Default::default()).unwrap().revision, before);
 }
 
@@ -112,11 +112,11 @@ fn a_daemon_that_says_nothing_delays_one_commit_and_stops_answering() {
     assert!(!one.others()[0].is_reachable);
 
     // It comes back when it has everything.
-    two.heartbeat(true);
+    two.heartbeat_now();
     assert!(!two.is_current());
     assert_eq!(commits(&two).len(), 2);
     two.set_applied(2);
-    two.heartbeat(false);
+    two.heartbeat_if_scheduled();
     assert!(two.is_current() && one.others()[0].is_reachable);
 }
 
@@ -127,11 +127,11 @@ fn a_daemon_that_died_is_noticed_without_a_commit() {
     assert!(one.leads() && !two.leads());
     for _ in 0..4 {
         client.advance_clock(Duration::from_secs(5));
-        two.heartbeat(false);
+        two.heartbeat_if_scheduled();
     }
     assert!(!two.others()[0].is_reachable && two.leads());
     assert!(one.others()[0].is_reachable);
-    one.heartbeat(false);
+    one.heartbeat_if_scheduled();
     assert!(two.others()[0].is_reachable && !two.leads());
 }
 
@@ -142,12 +142,12 @@ fn a_late_request_does_not_replace_what_a_daemon_told_since() {
     let one = open(&etcd, 1);
     let two = open_at(&client, 2, &[2], &MemoryMarker::default()).unwrap();
     two.set_applied(two.load().unwrap().revision);
-    two.heartbeat(true);
+    two.heartbeat_now();
     let tell = |nodes: &[u8]| {
         two.set_nodes(nodes.to_vec());
         // After a failure, it waits before it tries again.
         etcd.advance_clock(Duration::from_secs(1));
-        two.heartbeat(true);
+        two.heartbeat_now();
     };
     let tell_late = |nodes: &[u8]| {
         client.is_late.store(true, Ordering::Relaxed);
@@ -209,11 +209,11 @@ fn of_two_daemons_with_one_id_the_second_is_refused() {
     let marker = MemoryMarker::default();
     let one = open_at(&client, 1, b"here", &marker).unwrap();
     one.set_applied(one.load().unwrap().revision);
-    one.heartbeat(true);
+    one.heartbeat_now();
     let copy = MemoryMarker(Arc::new(Mutex::new(*marker.0.lock())));
     for _ in 0..6 {
         client.advance_clock(Duration::from_secs(1));
-        one.heartbeat(false);
+        one.heartbeat_if_scheduled();
     }
     let second = Arc::new(Altered { meanwhile: Some(Arc::clone(&one)), ..Altered::skipping_waits(&client) });
     let refused = open_at(&second, 1, b"there", &copy).err().expect("it was opened twice").to_string();
@@ -224,9 +224,9 @@ fn of_two_daemons_with_one_id_the_second_is_refused() {
     let again = open_at(&restarted, 1, b"here", &marker).unwrap();
     assert_eq!(restarted.waited(), Duration::ZERO);
     again.set_applied(again.load().unwrap().revision);
-    again.heartbeat(true);
+    again.heartbeat_now();
     assert!(again.is_current());
-    one.heartbeat(true);
+    one.heartbeat_now();
     let stopped = one.stopped().expect("it noticed nothing").to_string();
     assert!(stopped.contains("another daemon") && !one.is_current(), "{stopped}");
 }
@@ -256,7 +256,8 @@ impl Altered {
         Self { etcd: Arc::clone(etcd), skips_waits: true, ..Self::default() }
     }
 
-    /// Returns how long the daemon has waited since the last call. Unlike wall time, it doesn't grow on a busy machine.
+    /// Returns how long the daemon has waited since the last call. Unlike wall time, it doesn't grow on a
+    /// busy machine.
     fn waited(&self) -> Duration {
         std::mem::take(&mut *self.skipped.lock())
     }
@@ -308,7 +309,7 @@ impl EtcdClient for Altered {
         self.etcd.advance_clock(limit);
         *self.skipped.lock() += limit;
         if let Some(other) = &self.meanwhile {
-            other.heartbeat(false);
+            other.heartbeat_if_scheduled();
         }
     }
 }
@@ -337,14 +338,14 @@ fn while_etcd_is_full_daemons_still_answer() {
     let client = Arc::new(Altered::skipping_waits(&Arc::default()));
     let one = open_at(&client, 1, &[1], &MemoryMarker::default()).unwrap();
     one.set_applied(one.load().unwrap().revision);
-    one.heartbeat(true);
+    one.heartbeat_now();
     client.is_full.store(true, Ordering::Relaxed);
     assert!(matches!(one.commit(0, &[put("a", b"1")]), Err(StoreError::EtcdFull)));
     one.set_nodes(vec![1]);
     let (began, calls) = (client.now(), client.calls.load(Ordering::Relaxed));
     while client.now() - began < READ_LEASE + Duration::from_secs(1) {
         one.wait(Duration::from_millis(200));
-        one.heartbeat(false);
+        one.heartbeat_if_scheduled();
         assert!(one.is_current());
     }
     let calls = client.calls.load(Ordering::Relaxed) - calls;
@@ -372,7 +373,7 @@ fn etcd_restore_stops_daemons_with_unknown_losses() {
     let (one, two) = (open(&client, 1), open_at(&client, 2, &[2], &two_remembers).unwrap());
     one.commit(0, &[put("a", b"1")]).unwrap();
     two.set_applied(two.load().unwrap().revision);
-    two.heartbeat(true);
+    two.heartbeat_now();
     let snapshot = client.snapshot();
     // The second daemon has no connection when this is committed.
     let cut = Arc::<MemoryEtcd>::default();
@@ -380,11 +381,11 @@ fn etcd_restore_stops_daemons_with_unknown_losses() {
     one.commit(1, &[put("b", b"2")]).unwrap();
     client.restore(snapshot);
     for _ in 0..3 {
-        two.heartbeat(true);
-        one.heartbeat(true);
+        two.heartbeat_now();
+        one.heartbeat_now();
         client.advance_clock(Duration::from_secs(2));
     }
-    two.heartbeat(true);
+    two.heartbeat_now();
     for store in [&one, &two] {
         assert!(!store.is_current(), "a daemon goes on");
         assert!(matches!(store.stopped(), Some(StoreError::Stopped(_))));

@@ -1,5 +1,7 @@
-//! The *checkpoint marker*: a local record of the last state that this daemon acknowledged. Comparing it with
-//! etcd reveals that etcd was restored from an older snapshot (see `history.rs`).
+//! The *checkpoint marker*: a local record of the last state that this daemon acknowledged.
+//!
+//! A *checkpoint* is a key in etcd that the daemon rewrites with each commit. The marker records the last of
+//! these writes. If etcd doesn't have that write, it was restored from an older snapshot (see `history.rs`).
 
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
@@ -13,16 +15,17 @@ use crate::{Revision, StoreError, disk};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Acknowledged {
     /// The ID of the etcd cluster.
-    pub cluster: u64,
-    /// The name of the checkpoint that proves the state, which identifies one start of the daemon. It is
-    /// `None` in markers from version 0.5, which wrote no checkpoints.
-    pub start: Option<NonZeroU64>,
+    pub cluster_id: u64,
+    /// The random ID in the checkpoint's key, which is new each time the daemon opens the store. It is `None`
+    /// in markers from version 0.5, which wrote no checkpoints.
+    pub checkpoint_id: Option<NonZeroU64>,
     /// The etcd revision that wrote the checkpoint.
-    pub etcd: EtcdRevision,
+    pub etcd_revision: EtcdRevision,
     /// The store's revision.
     pub revision: Revision,
-    /// The etcd revision that had last modified the loss record.
-    pub loss: EtcdRevision,
+    /// The etcd revision that had last modified the *loss record*, the key through which daemons report a
+    /// restored snapshot to each other.
+    pub loss_revision: EtcdRevision,
 }
 
 /// Storage on this machine for the last acknowledged state.
@@ -34,7 +37,7 @@ pub trait CheckpointMarker: Send {
     /// [`StoreError::Damaged`] if the marker is corrupt.
     fn read(&mut self) -> Result<Option<Acknowledged>, StoreError>;
 
-    /// Durably replaces the recorded state. `None` deletes it.
+    /// Durably replaces the recorded state. `None` deletes the marker.
     ///
     /// # Errors
     ///
@@ -42,7 +45,8 @@ pub trait CheckpointMarker: Send {
     fn write(&mut self, acknowledged: Option<Acknowledged>) -> Result<(), StoreError>;
 }
 
-/// Keeps the last acknowledged state in a file that has the format of a commit marker.
+/// Keeps the last acknowledged state in a file. The file has the same crash-safe format as the commit marker
+/// of a local store.
 #[derive(Debug)]
 pub struct AcknowledgedFile {
     path: PathBuf,
@@ -63,23 +67,23 @@ impl CheckpointMarker for AcknowledgedFile {
         }
         let Some(marker) = &self.marker else { return Ok(None) };
 
-        let (revision, [cluster, etcd, start, loss]) = marker.etcd_state();
-        let start = NonZeroU64::new(start);
+        let (revision, [cluster_id, etcd_revision, checkpoint_id, loss_revision]) = marker.etcd_state();
+        let checkpoint_id = NonZeroU64::new(checkpoint_id);
 
-        // Version 0.5 didn't store the loss record's revision, but had seen everything up to its etcd
-        // revision.
-        let loss = if start.is_some() { loss } else { etcd };
+        // A marker from version 0.5 has no loss revision. Its etcd revision serves instead, because the
+        // daemon had seen all changes up to that revision.
+        let loss_revision = if checkpoint_id.is_some() { loss_revision } else { etcd_revision };
         Ok(Some(Acknowledged {
-            cluster,
-            start,
-            etcd: etcd.cast_signed(),
+            cluster_id,
+            checkpoint_id,
+            etcd_revision: etcd_revision.cast_signed(),
             revision,
-            loss: loss.cast_signed(),
+            loss_revision: loss_revision.cast_signed(),
         }))
     }
 
     fn write(&mut self, acknowledged: Option<Acknowledged>) -> Result<(), StoreError> {
-        let Some(Acknowledged { cluster, start, etcd, revision, loss }) = acknowledged else {
+        let Some(acknowledged) = acknowledged else {
             self.marker = None;
             return disk::remove(&self.path);
         };
@@ -88,7 +92,12 @@ impl CheckpointMarker for AcknowledgedFile {
             Some(marker) => marker,
             None => self.marker.insert(CommitMarker::create(&self.path, &State::default())?),
         };
-        let start = start.map_or(0, NonZeroU64::get);
-        marker.record_etcd_state(revision, [cluster, etcd.cast_unsigned(), start, loss.cast_unsigned()])
+        let numbers = [
+            acknowledged.cluster_id,
+            acknowledged.etcd_revision.cast_unsigned(),
+            acknowledged.checkpoint_id.map_or(0, NonZeroU64::get),
+            acknowledged.loss_revision.cast_unsigned(),
+        ];
+        marker.record_etcd_state(acknowledged.revision, numbers)
     }
 }

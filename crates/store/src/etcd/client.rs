@@ -11,14 +11,18 @@ use parking_lot::{Condvar, Mutex};
 /// stores.
 pub type EtcdRevision = i64;
 
+/// The revision that etcd's conditions use for a key that doesn't exist.
+pub(super) const ABSENT: EtcdRevision = 0;
+
 /// A connection to etcd. It also provides the clocks, so that the simulator can control time.
 pub trait EtcdClient: Send + Sync {
     /// Executes a transaction atomically. Its reads are linearizable.
     ///
     /// # Errors
     ///
-    /// After [`EtcdError::NoResponse`] the outcome is unknown. The transaction that exceeds the space quota
-    /// may be executed although it returns [`EtcdError::Full`]. After any other error, nothing was written.
+    /// After [`EtcdError::NoResponse`] the outcome is unknown. The first transaction that exceeds etcd's
+    /// space quota may be executed although it returns [`EtcdError::Full`]. After any other error, nothing
+    /// was written.
     fn transact(&self, transaction: &Transaction) -> Result<TxnResponse, EtcdError>;
 
     /// Returns the next page of the records whose keys start with `prefix`, sorted by key, as they were at
@@ -44,9 +48,9 @@ pub trait EtcdClient: Send + Sync {
     /// Returns the wall-clock time, in seconds since 1970.
     fn unix_time(&self) -> u64;
 
-    /// Waits until the count of `signal` differs from `seen`, or until `timeout` has passed.
-    fn wait_for_signal(&self, signal: &Signal, seen: u64, timeout: Duration) {
-        signal.wait(seen, timeout);
+    /// Calls [`Signal::wait`]. The simulator overrides this method, so that the wait uses simulated time.
+    fn wait_for_signal(&self, signal: &Signal, seen_count: u64, timeout: Duration) {
+        signal.wait(seen_count, timeout);
     }
 }
 
@@ -66,10 +70,10 @@ pub trait Watcher: Send + Sync {
 /// An etcd transaction, which runs one of two lists of operations depending on its conditions.
 #[derive(Clone, Debug, Default)]
 pub struct Transaction {
-    /// Conditions that a key was last modified at exactly the given revision. Revision 0 requires that the
+    /// Requires that each key was last modified at exactly the given revision. Revision 0 requires that the
     /// key doesn't exist.
     pub when: Vec<(Vec<u8>, EtcdRevision)>,
-    /// Conditions that a key was last modified at the given revision or later.
+    /// Requires that each key was last modified at the given revision or later.
     pub not_before: Vec<(Vec<u8>, EtcdRevision)>,
     /// The operations to run if all conditions hold.
     pub then: Vec<Operation>,
@@ -113,7 +117,7 @@ impl TxnResponse {
 
     /// Returns the revision that last modified the record `key`, or 0 if the response has no such record.
     pub fn mod_revision(&self, key: &[u8]) -> EtcdRevision {
-        self.record(key).map_or(0, |record| record.mod_revision)
+        self.record(key).map_or(ABSENT, |record| record.mod_revision)
     }
 }
 
@@ -178,9 +182,9 @@ impl Signal {
         self.notified.notify_all();
     }
 
-    /// Waits until the count differs from `seen`, or until `timeout` has passed.
-    pub fn wait(&self, seen: u64, timeout: Duration) {
+    /// Waits until the count differs from `seen_count`, or until `timeout` has passed.
+    pub fn wait(&self, seen_count: u64, timeout: Duration) {
         let mut count = self.count.lock();
-        self.notified.wait_while_for(&mut count, |count| *count == seen, timeout);
+        self.notified.wait_while_for(&mut count, |count| *count == seen_count, timeout);
     }
 }

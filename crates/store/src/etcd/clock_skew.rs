@@ -1,6 +1,9 @@
 //! Compares a starting daemon's wall clock with the clocks of the other daemons.
 //!
 //! Logins expire by the wall clock, so a wrong clock would make them expire too early or too late.
+//!
+//! Each daemon publishes its time in its *presence*, the record in etcd that shows that it is running. The
+//! other daemons rewrite their presences when they notice that a daemon has started.
 
 use std::time::Duration;
 
@@ -25,14 +28,16 @@ impl EtcdStore {
         let start_revision = self.state.lock().start_revision;
 
         loop {
-            let seen = self.state.signal.count();
-            let then = vec![Operation::GetAll(self.keys.presences.clone())];
+            let seen_count = self.state.signal.count();
+            let then = vec![Operation::GetAll(self.keys.presence_prefix.clone())];
             let response = self.transact(Transaction { then, ..Transaction::default() })?;
+            // Without a presence of this daemon, the others have nothing to react to, so don't wait for them.
             if response.record(&self.keys.own_presence).is_none() {
                 return Ok(());
             }
 
-            // Only a presence that was written after this daemon started has a recent clock reading.
+            // Use only the presences that were written after this daemon started. The time in any other
+            // presence is too old to be compared.
             let peers = self.active_peers(&response);
             let own_clock = self.client.unix_time().cast_signed();
             let skews: Vec<i64> = peers
@@ -44,11 +49,12 @@ impl EtcdStore {
             if skews.len() == peers.len() || self.client.now() >= deadline {
                 return check_skews(&skews);
             }
-            self.wait_for_signal(seen, POLL_INTERVAL);
+            self.wait_for_signal(seen_count, POLL_INTERVAL);
         }
     }
 
-    /// Returns the presence of each other daemon that isn't excluded, with the etcd revision that wrote it.
+    /// Returns the presence of each other daemon, with the etcd revision that wrote it. Daemons that are
+    /// marked as excluded are omitted, because they are unresponsive or still starting.
     fn active_peers(&self, response: &TxnResponse) -> Vec<(EtcdRevision, Presence)> {
         response
             .records

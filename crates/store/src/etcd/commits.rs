@@ -1,10 +1,14 @@
-//! Commits to the store in etcd. Each commit is one transaction, which succeeds only if no other commit came
-//! first.
+//! Commits to the store in etcd. Each commit is one transaction, which rewrites the *head* record with the
+//! store's new revision. The transaction requires that the head is unchanged, so it fails if another commit
+//! came first.
 //!
 //! If a transaction gets no response, it may have been executed, or may still be executed later. To resolve
 //! that, each commit writes a random ID into this daemon's *fence* record, and requires that the fence is
 //! unchanged. Reading the fence then shows whether the commit was executed, and overwriting the fence makes
 //! the commit fail if it is still in flight.
+//!
+//! Each commit also rewrites this daemon's *checkpoint*, which reveals a restored snapshot (`history.rs`). It
+//! also reads all daemons' *presences*, in which they report their progress (`heartbeat.rs`).
 
 use std::time::Duration;
 
@@ -23,7 +27,7 @@ use crate::{BatchLimit, Revision, StoreError, Write};
 pub(super) const TRANSACTION_LIMIT: BatchLimit = BatchLimit { records: 110, bytes: 1024 * 1024 };
 /// How long a commit keeps retrying while etcd doesn't respond, or the commit's conditions fail.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The delay between two attempts to find out the outcome of a commit that got no response.
+/// The delay between two attempts to determine the outcome of a commit that got no response.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The outcome of one attempt to commit.
@@ -51,7 +55,8 @@ impl EtcdStore {
         changes: &[Vec<Write>],
         revision: Revision,
     ) -> Result<Revision, StoreError> {
-        // The base is checked below, once the outcome of the previous commit is known.
+        // Passing `base` twice skips the check of the base revision. That check follows below, once the
+        // outcome of the previous commit is known.
         let write_set = validate_commit(base, base, changes)?;
 
         let _guard = self.operation_lock.lock();
@@ -74,7 +79,8 @@ impl EtcdStore {
         self.commit_with_retries(&operations, Head { base, revision }, deadline)?;
 
         if is_large {
-            // The commit is already durable. If completing it fails, the next commit retries that step.
+            // Ignore a failure to move the staged writes to their final keys. The commit is already durable,
+            // and the next commit retries that step.
             let _ = self.complete_large_commit();
         }
         Ok(revision)
@@ -167,7 +173,7 @@ impl EtcdStore {
         let bookkeeping = [
             self.put_fence(commit_id),
             self.put_checkpoint(),
-            Operation::GetAll(keys.presences.clone()),
+            Operation::GetAll(keys.presence_prefix.clone()),
             // The head must be the last write, because watchers treat it as the end of the commit.
             Operation::Put(keys.head.clone(), encode(&head)),
         ];
@@ -178,7 +184,7 @@ impl EtcdStore {
             when: vec![
                 (keys.head.clone(), expected.head.etcd_revision),
                 (keys.fence.clone(), expected.fence_revision),
-                (keys.large_commit.clone(), 0),
+                (keys.large_commit.clone(), ABSENT),
             ],
             not_before: vec![(self.checkpoint_key.clone(), expected.checkpoint_revision)],
             then: operations.iter().cloned().chain(bookkeeping).collect(),
@@ -188,23 +194,24 @@ impl EtcdStore {
 
     /// Returns the operation that writes `commit_id` into this daemon's fence.
     pub(super) fn put_fence(&self, commit_id: [u8; 16]) -> Operation {
-        Operation::Put(self.keys.fence.clone(), encode(&Fence { start: self.start, commit: commit_id }))
+        Operation::Put(self.keys.fence.clone(), encode(&Fence { start: self.start_id, commit: commit_id }))
     }
 
-    /// Updates the peers from the response to a successful commit.
+    /// Updates what is known about the other daemons from the response to a successful commit.
     fn process_commit_response(&self, response: &TxnResponse, query: HeadQuery) {
         let now = self.client.now();
         let mut inner = self.state.lock();
         self.state.update_peers(&mut inner, &response.records, now);
 
-        // The commit shows the latest revision, just as a heartbeat does. It can renew the read lease as long
-        // as later commits of other daemons wait for this daemon.
+        // A successful commit proves that this daemon knows the latest revision, so it can extend the time
+        // for which this daemon may serve requests. That is safe only if the other daemons wait for this one
+        // when they commit.
         if self.is_awaited(response) {
             inner.last_query = Some(query);
         }
     }
 
-    /// Finds out which condition of a commit's transaction failed, and whether a retry can succeed.
+    /// Determines which condition of a commit's transaction failed, and whether a retry can succeed.
     fn diagnose_failure(
         &self,
         response: &TxnResponse,
@@ -213,12 +220,13 @@ impl EtcdStore {
         if !self.continues_history(response, expected.checkpoint_revision)? {
             return Ok(Outcome::Retry);
         }
-        self.check_fence(response.record(&self.keys.fence))?;
+        self.verify_fence(response.record(&self.keys.fence))?;
 
         if response.mod_revision(&self.keys.head) != expected.head.etcd_revision {
             return Ok(Outcome::Conflict(self.head_revision(response)?));
         }
 
+        // A pending large commit blocks all others, so complete it before the retry.
         if response.record(&self.keys.large_commit).is_some() {
             self.complete_large_commit()?;
         }
@@ -227,13 +235,13 @@ impl EtcdStore {
 
     /// Checks that this process wrote the fence, and records the fence's revision. Stops the store if the
     /// fence is missing, or if another process has taken over this daemon's ID.
-    pub(super) fn check_fence(&self, fence: Option<&EtcdRecord>) -> Result<(), StoreError> {
+    pub(super) fn verify_fence(&self, fence: Option<&EtcdRecord>) -> Result<(), StoreError> {
         let mut inner = self.state.lock();
         let Some(fence) = fence else {
             return Err(self.state.stop(&mut inner, ROLLBACK_MESSAGE.to_owned()));
         };
 
-        if decode::<Fence>(&fence.value)?.start != self.start {
+        if decode::<Fence>(&fence.value)?.start != self.start_id {
             let message = format!(
                 "another daemon with the id {} has started, probably from a copy of this home directory: stop one of them; to add \
                  a machine, use `strongroom join` with a new home directory",
@@ -246,7 +254,7 @@ impl EtcdStore {
         Ok(())
     }
 
-    /// Finds out whether a commit that got no response was executed. If it wasn't, this overwrites the fence
+    /// Determines whether a commit that got no response was executed. If it wasn't, this overwrites the fence
     /// so that the commit can't be executed later.
     ///
     /// Returns the etcd revision of the commit, or `None` if it wasn't executed or no commit is unresolved.
@@ -281,7 +289,8 @@ impl EtcdStore {
                 continue;
             }
             let fence = response.record(&self.keys.fence);
-            self.check_fence(fence)?;
+            self.verify_fence(fence)?;
+            // `verify_fence` has already failed if the fence is missing.
             let Some(fence) = fence else { continue };
 
             // The fence was written either by the commit, or by an earlier iteration whose response was lost.

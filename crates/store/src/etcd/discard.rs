@@ -1,7 +1,7 @@
 //! Deletes the records of a corrupt store in etcd, so that a backup can be restored in their place.
 //!
-//! The head record is kept, so the next commit continues from the old revision. If the revision started over,
-//! the other daemons would conclude that etcd has lost changes that they have acknowledged.
+//! The *head* record, which holds the store's revision, is kept. If the revision started over, the other
+//! daemons would conclude that etcd has lost changes that they have acknowledged.
 
 use strongroom_formats::v2::Presence;
 
@@ -28,7 +28,8 @@ impl EtcdStore {
             let presences: Vec<_> =
                 response.records.iter().filter(|record| self.is_peer_presence(record)).collect();
 
-            // A presence that has changed since the first read shows that its daemon is alive.
+            // A running daemon regularly rewrites its *presence* record. So a presence that has changed since
+            // the first read shows that its daemon is alive.
             if presences.iter().any(|presence| !initial.records.contains(presence)) {
                 return Err(StoreError::Stopped(
                     "another machine still serves it from its memory, with the latest changes: run `strongroom backup create`, \
@@ -63,9 +64,9 @@ impl EtcdStore {
     pub fn discard(&self, records: &[EtcdRecord]) -> Result<(), StoreError> {
         let head = records.iter().find(|record| record.key == self.keys.head);
         let response = self.transact(Transaction {
-            when: vec![(self.keys.head.clone(), head.map_or(0, |head| head.mod_revision))],
+            when: vec![(self.keys.head.clone(), head.map_or(ABSENT, |head| head.mod_revision))],
             then: vec![
-                Operation::DeleteAll(self.keys.records()),
+                Operation::DeleteAll(self.keys.record_prefix()),
                 Operation::Delete(self.keys.large_commit.clone()),
             ],
             ..Transaction::default()
@@ -79,7 +80,8 @@ impl EtcdStore {
         Ok(())
     }
 
-    /// Returns whether `record` is the presence of another daemon that may have finished starting.
+    /// Returns whether `record` is the presence of another daemon. A daemon that is known to be still
+    /// starting doesn't count, because it isn't serving the store.
     fn is_peer_presence(&self, record: &EtcdRecord) -> bool {
         matches!(self.keys.kind(&record.key), KeyKind::Presence(id) if id != self.daemon)
             && !decode::<Presence>(&record.value).is_ok_and(|presence| presence.is_starting)

@@ -1,12 +1,17 @@
 //! Heartbeats, with which a daemon renews its read lease and reports its progress to the other daemons.
 //!
-//! Every second, a daemon asks etcd for the store's latest revision. If the daemon has applied that revision,
-//! it may serve requests for a [`READ_LEASE`], counted from the moment at which it sent the query. After a
-//! commit, a daemon can therefore serve the older state for at most that long.
+//! Every second, a daemon queries etcd for the store's latest revision. If the daemon has applied that
+//! revision, it holds a *read lease*: it may serve requests for [`READ_LEASE`], counted from the moment at
+//! which it sent the query. After a commit, a daemon can therefore serve the older state for at most that
+//! long.
 //!
 //! A heartbeat can also write the daemon's *presence*, a record that contains the revision that the daemon
-//! has applied. A committing daemon waits until all presences show its commit, or the leases have expired
-//! (`sync.rs`).
+//! has applied. A committing daemon waits until all presences show its commit, or the leases have expired. It
+//! marks a daemon that is too slow as *excluded*, so that later commits don't wait for it (`sync.rs`).
+//!
+//! Each heartbeat also checks two other records of this daemon. The *checkpoint* reveals that etcd was
+//! restored from a snapshot (`history.rs`). The *fence* reveals that another process uses this daemon's ID
+//! (`commits.rs`).
 
 use std::time::Duration;
 
@@ -29,12 +34,12 @@ pub(super) const PRESENCE_TIMEOUT: Duration = PRESENCE_INTERVAL.saturating_mul(3
 const MAX_CLOCK_DRIFT: Duration = Duration::from_millis(250);
 /// The time after which another daemon's read lease has certainly expired, allowing for clock drift.
 pub(super) const LEASE_EXPIRY: Duration = READ_LEASE.saturating_add(MAX_CLOCK_DRIFT);
-/// How long responses that are older than earlier ones are tolerated as stale reads. If they stay older for
-/// longer, the daemon concludes that etcd was restored from a snapshot.
+/// How long the daemon assumes a stale read when etcd reports lower revisions than before. If the revisions
+/// stay lower for longer, the daemon concludes that etcd was restored from a snapshot.
 ///
 /// Reads are requested as linearizable, but the store doesn't depend on every server version honoring that.
 const STALE_RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long the watch may take to deliver a commit before the daemon reloads the whole store instead.
+/// How long etcd's watch may take to deliver a commit before the daemon reloads the whole store instead.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The message of a daemon that stops because etcd's revisions went backward, although its checkpoint is
@@ -42,6 +47,14 @@ const WATCH_TIMEOUT: Duration = Duration::from_secs(2);
 /// revisions.
 pub(super) const ROLLBACK_MESSAGE: &str = "etcd has lost records of this daemon, probably because it was restored from a recent \
      snapshot. Run `strongroom down` and `strongroom up`, which checks whether any change is missing";
+
+/// When to send a heartbeat.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Timing {
+    Now,
+    /// Only if the heartbeat interval has passed, or this daemon has something new to report.
+    IfScheduled,
+}
 
 /// A heartbeat that is about to be sent.
 struct Heartbeat {
@@ -58,7 +71,7 @@ struct Heartbeat {
 struct KnownRevisions {
     latest_commit: Revision,
     applied: Revision,
-    checkpointed: Revision,
+    checkpointed_revision: Revision,
     checkpoint_revision: EtcdRevision,
     fence_revision: EtcdRevision,
     presence_revision: EtcdRevision,
@@ -66,22 +79,27 @@ struct KnownRevisions {
 }
 
 impl EtcdStore {
-    /// Sends a heartbeat if one is scheduled, or if `force` is set.
-    pub(super) fn send_heartbeat(&self, force: bool) {
+    /// Sends a heartbeat, and updates the read lease from the response. A failure only schedules a retry.
+    pub(super) fn send_heartbeat(&self, timing: Timing) {
         let sent_at = self.client.now();
-        let Some(heartbeat) = self.state.lock().prepare_heartbeat(force, sent_at) else { return };
+        let Some(heartbeat) = self.state.lock().prepare_heartbeat(timing, sent_at) else { return };
 
-        let mut result = self.query_head(heartbeat.known, heartbeat.writes_presence);
+        let mut result = if heartbeat.writes_presence {
+            self.write_presence(heartbeat.known)
+        } else {
+            self.read_only_heartbeat()
+        };
         let succeeded = result.as_ref().is_ok_and(|response| response.succeeded);
         if !succeeded {
             self.schedule_retry(&heartbeat, sent_at);
         }
 
-        // A full etcd rejects the presence, but also all commits. So a read is enough to renew the lease.
+        // If etcd is full, it has rejected the presence, so fall back to only reading. That is enough to
+        // renew the lease, because a full etcd also rejects all commits.
         let is_full = matches!(result, Err(EtcdError::Full));
         self.record_full(is_full);
         if is_full {
-            result = self.query_head(heartbeat.known, false);
+            result = self.read_only_heartbeat();
         }
 
         let response = match result {
@@ -105,32 +123,32 @@ impl EtcdStore {
     /// Returns whether `response` shows that the other daemons wait for this daemon when they commit.
     pub(super) fn is_awaited(&self, response: &TxnResponse) -> bool {
         let Some(record) = response.record(&self.keys.own_presence) else { return false };
-        decode::<Presence>(&record.value).is_ok_and(|own| !own.is_excluded && own.start == self.start)
+        decode::<Presence>(&record.value).is_ok_and(|own| !own.is_excluded && own.start == self.start_id)
     }
 
-    /// Returns a new presence for this daemon. A daemon that is still starting marks itself as excluded.
-    pub(super) fn presence(&self, applied: Revision, is_starting: bool) -> Presence {
+    /// Returns a new presence for this daemon, which reports `applied` as its last applied revision.
+    pub(super) fn presence(&self, applied: Revision) -> Presence {
         Presence {
-            start: self.start,
+            start: self.start_id,
             applied,
-            is_excluded: is_starting,
-            is_starting,
+            is_excluded: false,
+            is_starting: false,
             clock: self.client.unix_time(),
             place: self.place.clone(),
             nodes: self.state.lock().nodes.clone(),
         }
     }
 
-    /// Reads the latest revision, and also writes a new presence if `writes_presence` is set.
-    fn query_head(&self, known: KnownRevisions, writes_presence: bool) -> Result<TxnResponse, EtcdError> {
-        let transaction = if writes_presence {
-            self.presence_transaction(known, known.presence_revision)
-        } else {
-            Transaction { then: self.heartbeat_reads(), ..Transaction::default() }
-        };
-        let response = self.client.transact(&transaction)?;
+    fn read_only_heartbeat(&self) -> Result<TxnResponse, EtcdError> {
+        self.client.transact(&Transaction { then: self.heartbeat_reads(), ..Transaction::default() })
+    }
 
-        // A presence that is older than the known one indicates a restored etcd, and must not be overwritten.
+    /// Writes a new presence, and performs the heartbeat's reads in the same transaction.
+    fn write_presence(&self, known: KnownRevisions) -> Result<TxnResponse, EtcdError> {
+        let response = self.client.transact(&self.presence_transaction(known, known.presence_revision))?;
+
+        // Don't retry unless etcd has a newer presence than the known one. An older presence indicates a
+        // restored snapshot, and overwriting it would hide that.
         let current_revision = response.mod_revision(&self.keys.own_presence);
         if response.succeeded || current_revision <= known.presence_revision {
             return Ok(response);
@@ -146,7 +164,7 @@ impl EtcdStore {
         let mut reads = vec![
             Operation::Get(self.keys.head.clone()),
             Operation::Get(self.keys.fence.clone()),
-            Operation::GetAll(self.keys.presences.clone()),
+            Operation::GetAll(self.keys.presence_prefix.clone()),
         ];
         reads.extend(self.history_reads());
         reads
@@ -156,14 +174,14 @@ impl EtcdStore {
     /// presence at `expected_revision`.
     fn presence_transaction(&self, known: KnownRevisions, expected_revision: EtcdRevision) -> Transaction {
         let key = self.keys.own_presence.clone();
-        let mut writes = vec![Operation::Put(key.clone(), encode(&self.presence(known.applied, false)))];
+        let mut writes = vec![Operation::Put(key.clone(), encode(&self.presence(known.applied)))];
         if known.needs_checkpoint() {
             writes.push(self.put_checkpoint());
         }
 
         let reads = self.heartbeat_reads();
         Transaction {
-            // A delayed request can reach etcd after later ones, and must not overwrite their presence.
+            // The condition keeps a delayed request from overwriting a presence that was written after it.
             when: vec![(key, expected_revision)],
             not_before: vec![(self.checkpoint_key.clone(), known.checkpoint_revision)],
             then: [writes, reads.clone()].concat(),
@@ -185,7 +203,8 @@ impl EtcdStore {
         let now = self.client.now();
         let mut inner = self.state.lock();
 
-        // No daemon could write its presence while etcd was full, so their timeouts start over.
+        // No daemon could write its presence while etcd was full. Restart their timeouts, so that they don't
+        // count as dead.
         if inner.is_full && !is_full {
             for peer in inner.peers.values_mut() {
                 peer.last_seen = now;
@@ -194,19 +213,20 @@ impl EtcdStore {
         inner.is_full = is_full;
     }
 
-    /// Returns whether a heartbeat's response continues this daemon's history, and no other process has taken
-    /// over this daemon's ID. A lost history or a takeover stops the store.
+    /// Returns whether a heartbeat's response can be used. It can't if etcd may be missing changes that this
+    /// daemon has acknowledged, or if another process has taken over this daemon's ID. A confirmed loss or
+    /// takeover also stops the store.
     fn is_usable(&self, response: &TxnResponse, known: KnownRevisions) -> bool {
-        // Check the history first, because a restored snapshot can also contain the fence of an earlier
-        // start.
+        // Check the history before the fence. A restored snapshot can contain the fence from an earlier start
+        // of this daemon, which would be misreported as a takeover.
         if !matches!(self.continues_history(response, known.checkpoint_revision), Ok(true)) {
             return false;
         }
 
-        // A missing fence indicates an older state of etcd, which `process_response` handles.
+        // Accept a missing fence here. It indicates an older state of etcd, which `process_response` handles.
         let Some(fence) = response.record(&self.keys.fence) else { return true };
-        let is_own_fence = decode::<Fence>(&fence.value).is_ok_and(|fence| fence.start == self.start);
-        is_own_fence || self.check_fence(Some(fence)).is_ok()
+        let is_own_fence = decode::<Fence>(&fence.value).is_ok_and(|fence| fence.start == self.start_id);
+        is_own_fence || self.verify_fence(Some(fence)).is_ok()
     }
 
     /// Records that etcd has stored a presence that reports `known.applied` to the other daemons.
@@ -248,7 +268,8 @@ impl EtcdStore {
         inner.presence_revision = presence_revision;
         self.state.update_peers(&mut inner, &response.records, now);
 
-        // The lease is valid only while other daemons wait for this one when they commit.
+        // Renew the lease only if the other daemons wait for this one. Otherwise they could acknowledge a
+        // commit while this daemon still serves the older state.
         inner.is_awaited = self.is_awaited(response);
         if inner.is_awaited {
             inner.last_query = Some(HeadQuery { sent_at, revision });
@@ -268,9 +289,9 @@ impl EtcdStore {
 
 impl Inner {
     /// Decides whether to send a heartbeat at `now`. If so, schedules the next one, and returns what to send.
-    fn prepare_heartbeat(&mut self, force: bool, now: Duration) -> Option<Heartbeat> {
+    fn prepare_heartbeat(&mut self, timing: Timing, now: Duration) -> Option<Heartbeat> {
         let must_report = self.must_report(now);
-        let is_scheduled = force || must_report || now >= self.next_heartbeat;
+        let is_scheduled = timing == Timing::Now || must_report || now >= self.next_heartbeat;
         if self.stopped.is_some() || !is_scheduled {
             return None;
         }
@@ -286,7 +307,7 @@ impl Inner {
         let known = KnownRevisions {
             latest_commit: self.latest_commit,
             applied: self.applied,
-            checkpointed: self.checkpointed,
+            checkpointed_revision: self.checkpointed_revision,
             checkpoint_revision: self.checkpoint_revision,
             fence_revision: self.fence_revision,
             presence_revision: self.presence_revision,
@@ -297,8 +318,9 @@ impl Inner {
 }
 
 impl KnownRevisions {
-    /// Returns whether a new presence would confirm commits that are newer than the last checkpoint.
+    /// Returns whether the checkpoint must be rewritten, because the new presence acknowledges commits that
+    /// the last checkpoint doesn't cover.
     const fn needs_checkpoint(self) -> bool {
-        self.applied > self.checkpointed
+        self.applied > self.checkpointed_revision
     }
 }

@@ -1,10 +1,10 @@
 //! Checks that etcd's history contains everything that this daemon has acknowledged.
 //!
 //! A revision number doesn't identify a state: after a snapshot is restored, new commits reuse the numbers of
-//! the lost ones. So each start of a daemon has a *checkpoint*, a key with a random name that no other
-//! process writes. The daemon rewrites its checkpoint in the transaction of each of its commits, and in each
-//! transaction that confirms another daemon's commit. Every such write requires that etcd has the previous
-//! one.
+//! the lost ones. So each time a daemon opens the store, it creates a *checkpoint*, a key with a random name
+//! that no other process writes. The daemon rewrites its checkpoint in the transaction of each of its
+//! commits, and whenever it reports that it has applied another daemon's commit. Every such write requires
+//! that etcd has the previous one. The daemon records the last write in a local file, the *marker*.
 //!
 //! A snapshot contains the whole keyspace at one moment. So if etcd has the last write of the checkpoint,
 //! etcd also has every earlier commit, however many commits have followed. A daemon that finds its checkpoint
@@ -18,7 +18,7 @@ use crate::{Revision, StoreError};
 /// The number of checkpoints that are kept in etcd for each daemon. Old checkpoints are needed only to verify
 /// an old copy of a home directory.
 pub const MAX_CHECKPOINTS: usize = 32;
-/// How often the verification is attempted while etcd's responses turn out to be stale.
+/// How many times the verification is attempted while etcd's responses turn out to be stale.
 const MAX_ATTEMPTS: usize = 10;
 
 /// The section of the manual that the error messages refer to.
@@ -50,6 +50,7 @@ impl EtcdStore {
     }
 
     /// Returns whether etcd has the last checkpoint of this daemon, even if the store has since been deleted.
+    /// Also returns `true` if this daemon has no marker, and so has acknowledged nothing.
     ///
     /// # Errors
     ///
@@ -59,16 +60,17 @@ impl EtcdStore {
         let Some(acknowledged) = store.marker.lock().read()? else { return Ok(true) };
 
         let response = store.read_metadata()?;
-        if acknowledged.start.is_none() {
-            return Ok(response.cluster == acknowledged.cluster);
+        // A marker from version 0.5 names no checkpoint, so only the etcd cluster's ID can be compared.
+        if acknowledged.checkpoint_id.is_none() {
+            return Ok(response.cluster == acknowledged.cluster_id);
         }
 
         let checkpoint = store.find_checkpoint(&response, acknowledged);
-        Ok(checkpoint.is_some_and(|checkpoint| checkpoint.mod_revision >= acknowledged.etcd))
+        Ok(checkpoint.is_some_and(|checkpoint| checkpoint.mod_revision >= acknowledged.etcd_revision))
     }
 
-    /// Accepts etcd's current state, and gives up the lost changes. Daemons that detect the same loss later
-    /// won't stop the other daemons again.
+    /// Accepts etcd's current state, gives up the lost changes, and deletes this daemon's marker. A daemon
+    /// that detects the same loss later won't stop the other daemons again.
     ///
     /// # Errors
     ///
@@ -87,7 +89,8 @@ impl EtcdStore {
         Ok((self.verify(acknowledged)?, acknowledged))
     }
 
-    /// Returns whether a running daemon can use `response`, or `false` if the response was merely stale.
+    /// Checks that `response` includes everything that this running daemon has acknowledged. Returns `false`
+    /// if it doesn't, but a fresh read does. The response was then merely stale, and must be discarded.
     ///
     /// The request must have included [`Self::history_reads`]. `checkpoint_revision` is the etcd revision of
     /// the last checkpoint that was written before the request.
@@ -101,7 +104,7 @@ impl EtcdStore {
         checkpoint_revision: EtcdRevision,
     ) -> Result<bool, StoreError> {
         let acknowledged = self.acknowledged();
-        if response.cluster == acknowledged.cluster
+        if response.cluster == acknowledged.cluster_id
             && response.mod_revision(&self.checkpoint_key) >= checkpoint_revision
             && !self.has_loss(response)
         {
@@ -120,7 +123,7 @@ impl EtcdStore {
         [Operation::Get(self.checkpoint_key.clone()), Operation::Get(self.keys.loss.clone())]
     }
 
-    /// Returns the operation that writes this start's checkpoint. The value is empty, because only the
+    /// Returns the operation that writes this process's checkpoint. The value is empty, because only the
     /// revision of the write matters.
     pub(super) fn put_checkpoint(&self) -> Operation {
         Operation::Put(self.checkpoint_key.clone(), Vec::new())
@@ -135,20 +138,21 @@ impl EtcdStore {
     ) -> Result<(), StoreError> {
         let mut marker = self.marker.lock();
 
-        // Commits and heartbeats both write the checkpoint, and their responses can be handled in either
-        // order.
+        // Keep the newer of the two checkpoints. Commits and heartbeats both write the checkpoint, and their
+        // responses can be handled in either order.
         {
             let mut inner = self.state.lock();
             if etcd_revision > inner.checkpoint_revision {
                 inner.checkpoint_revision = etcd_revision;
-                inner.checkpointed = revision;
+                inner.checkpointed_revision = revision;
             }
         }
         marker.write(Some(self.acknowledged()))
     }
 
     /// Returns operations that delete this daemon's oldest checkpoints, so that a new checkpoint fits within
-    /// [`MAX_CHECKPOINTS`]. The checkpoint `keep` is never deleted.
+    /// [`MAX_CHECKPOINTS`]. The checkpoint `keep` is never deleted. The number of deletions is limited too,
+    /// so that they fit into one transaction.
     pub(super) fn delete_old_checkpoints(
         &self,
         response: &TxnResponse,
@@ -173,11 +177,10 @@ impl EtcdStore {
         response: &'a TxnResponse,
         acknowledged: Acknowledged,
     ) -> Option<&'a EtcdRecord> {
-        let name = acknowledged.start?.get().to_be_bytes();
-        response
-            .records
-            .iter()
-            .find(|record| record.key.starts_with(&self.keys.checkpoints) && record.key.ends_with(&name))
+        let name = acknowledged.checkpoint_id?.get().to_be_bytes();
+        response.records.iter().find(|record| {
+            record.key.starts_with(&self.keys.checkpoint_prefix) && record.key.ends_with(&name)
+        })
     }
 
     /// Checks that etcd has the `acknowledged` state, and writes the loss record if it doesn't. Returns the
@@ -189,7 +192,8 @@ impl EtcdStore {
             let response = self.read_metadata()?;
             let Some(mismatch) = self.find_mismatch(&response, acknowledged)? else { return Ok(response) };
 
-            // A stale response looks like a loss, so a loss counts only once a write has confirmed it.
+            // A stale read looks like a loss, but a write is never stale. So report the loss only if writing
+            // the loss record confirms it, and otherwise read again.
             if mismatch == Mismatch::LostHere && !self.publish_loss(&response, acknowledged)? {
                 continue;
             }
@@ -206,7 +210,7 @@ impl EtcdStore {
         }
 
         // Create a marker, because `strongroom store accept` finds the affected stores by their markers.
-        let placeholder = Acknowledged { cluster: response.cluster, ..Acknowledged::default() };
+        let placeholder = Acknowledged { cluster_id: response.cluster, ..Acknowledged::default() };
         self.marker.lock().write(Some(placeholder))?;
         Err(Mismatch::LostElsewhere.into())
     }
@@ -217,25 +221,25 @@ impl EtcdStore {
         response: &TxnResponse,
         acknowledged: Acknowledged,
     ) -> Result<Option<Mismatch>, StoreError> {
-        // No loss record is written in this case: every daemon sees the new cluster ID by itself, and the
-        // other etcd cluster may belong to a different installation.
-        if response.cluster != acknowledged.cluster {
+        // A different cluster ID isn't `LostHere`, so that no loss record is written. Every daemon sees the
+        // new ID by itself, and the other etcd cluster may belong to unrelated daemons.
+        if response.cluster != acknowledged.cluster_id {
             return Ok(Some(Mismatch::OtherEtcd));
         }
 
         let checkpoint = self.find_checkpoint(response, acknowledged);
-        if checkpoint.is_none() && acknowledged.start.is_some() {
+        if checkpoint.is_none() && acknowledged.checkpoint_id.is_some() {
             let own = self.own_checkpoints(response);
             let may_be_deleted = own.len() >= MAX_CHECKPOINTS
-                && own.iter().all(|record| record.mod_revision > acknowledged.etcd);
+                && own.iter().all(|record| record.mod_revision > acknowledged.etcd_revision);
             return Ok(Some(if may_be_deleted { Mismatch::Unverifiable } else { Mismatch::LostHere }));
         }
 
-        // Comparing the revisions also detects records that were rolled back by hand. For a marker from
-        // version 0.5, which has no checkpoint, it is the only possible check.
+        // Compare the store's revision as well as the checkpoint's, to also detect records that were rolled
+        // back by hand. A marker from version 0.5 has no checkpoint, so etcd's own revision is used instead.
         let revision = self.head_revision(response)?;
         let etcd_revision = checkpoint.map_or(response.revision, |record| record.mod_revision);
-        if etcd_revision < acknowledged.etcd || revision < acknowledged.revision {
+        if etcd_revision < acknowledged.etcd_revision || revision < acknowledged.revision {
             return Ok(Some(Mismatch::LostHere));
         }
 
@@ -250,18 +254,19 @@ impl EtcdStore {
     fn publish_loss(&self, response: &TxnResponse, acknowledged: Acknowledged) -> Result<bool, StoreError> {
         let loss_revision = response.mod_revision(&self.keys.loss);
         let mut when = vec![(self.keys.loss.clone(), loss_revision)];
-        if let Some(checkpoint_id) = acknowledged.start {
+        if let Some(checkpoint_id) = acknowledged.checkpoint_id {
             when.push(match self.find_checkpoint(response, acknowledged) {
                 Some(checkpoint) => (checkpoint.key.clone(), checkpoint.mod_revision),
-                None => (self.keys.checkpoint(checkpoint_id), 0),
+                None => (self.keys.checkpoint(checkpoint_id), ABSENT),
             });
         }
 
-        // A loss record that is newer than the acknowledged one means that this loss has already been
-        // published or accepted, so the record must stay. Deleting an unused key still confirms the loss,
-        // because a transaction that writes is never evaluated against a stale state.
-        let write = if loss_revision > acknowledged.loss {
-            Operation::Delete(self.keys.checkpoints.clone())
+        // If the loss record has changed since this daemon last saw it, this loss has already been published
+        // or accepted, so the record must not be overwritten. The transaction must still write something,
+        // because only a write is never evaluated against a stale state. So it deletes a key that doesn't
+        // exist: the bare prefix of the checkpoints.
+        let write = if loss_revision > acknowledged.loss_revision {
+            Operation::Delete(self.keys.checkpoint_prefix.clone())
         } else {
             Operation::Put(self.keys.loss.clone(), Loss::Detected.value())
         };
@@ -284,18 +289,22 @@ impl EtcdStore {
     }
 
     fn own_checkpoints<'a>(&self, response: &'a TxnResponse) -> Vec<&'a EtcdRecord> {
-        response.records.iter().filter(|record| record.key.starts_with(&self.keys.own_checkpoints)).collect()
+        response
+            .records
+            .iter()
+            .filter(|record| record.key.starts_with(&self.keys.own_checkpoint_prefix))
+            .collect()
     }
 
     /// Returns the last state that this process has acknowledged.
     fn acknowledged(&self) -> Acknowledged {
         let inner = self.state.lock();
         Acknowledged {
-            cluster: inner.cluster_id,
-            start: Some(self.checkpoint_id),
-            etcd: inner.checkpoint_revision,
-            revision: inner.checkpointed,
-            loss: inner.loss_revision,
+            cluster_id: inner.cluster_id,
+            checkpoint_id: Some(self.checkpoint_id),
+            etcd_revision: inner.checkpoint_revision,
+            revision: inner.checkpointed_revision,
+            loss_revision: inner.loss_revision,
         }
     }
 }

@@ -1,7 +1,8 @@
 //! The layout of one store's keys in etcd, and the encoding of its metadata records.
 //!
-//! Each key consists of the store's prefix, a letter for the kind of key, and a suffix. The suffix of a data
-//! record is its encrypted key, because the plain key can contain a user name.
+//! Each key consists of the store's prefix, a letter for the kind of key, and a suffix. A *data record* is a
+//! record that the store's caller has written. Its suffix is the caller's key in encrypted form, because that
+//! key can contain a user name. All other keys hold the metadata through which daemons coordinate.
 
 use std::num::NonZeroU64;
 
@@ -20,7 +21,7 @@ const PRESENCE: u8 = b'd';
 const REMOTE_LOGINS: u8 = b'g';
 const LOSS: u8 = b'x';
 
-/// Encrypts the keys of records, so that etcd doesn't reveal them.
+/// Encrypts the caller's record keys before they become part of etcd keys, which etcd's users can list.
 pub trait KeyCipher: Send + Sync {
     /// Encrypts a key deterministically: the same key always yields the same result.
     fn encrypt(&self, key: &[u8]) -> Vec<u8>;
@@ -37,22 +38,24 @@ pub(super) struct Keys {
     pub(super) head: Vec<u8>,
     /// The record of a large commit whose writes haven't been moved to their final keys yet.
     pub(super) large_commit: Vec<u8>,
-    /// This daemon's fence, which identifies the daemon's last commit (see `commits.rs`).
+    /// This daemon's *fence*, which identifies the daemon's last commit (see `commits.rs`).
     pub(super) fence: Vec<u8>,
-    /// This daemon's presence (see `heartbeat.rs`).
+    /// This daemon's *presence*, in which it reports the revision that it has applied (see `heartbeat.rs`).
     pub(super) own_presence: Vec<u8>,
     /// The prefix of the presences of all daemons.
-    pub(super) presences: Vec<u8>,
-    /// The prefix of all daemons' lists of remote logins.
-    pub(super) all_remote_logins: Vec<u8>,
-    /// The prefix of the staged parts of this daemon's large commits.
-    pub(super) own_parts: Vec<u8>,
+    pub(super) presence_prefix: Vec<u8>,
+    /// The prefix of all daemons' lists of *remote logins*: the clients that a daemon serves although they
+    /// logged in elsewhere (see `remote_logins.rs`).
+    pub(super) remote_logins_prefix: Vec<u8>,
+    /// The prefix under which this daemon stages the writes of a large commit (see `large_commits.rs`).
+    pub(super) own_part_prefix: Vec<u8>,
     /// The loss record, whose value is a [`Loss`].
     pub(super) loss: Vec<u8>,
-    /// The prefix of the checkpoints of all daemons (see `history.rs`). It isn't under `prefix`.
-    pub(super) checkpoints: Vec<u8>,
+    /// The prefix of all daemons' *checkpoints*, which reveal a restored snapshot (see `history.rs`). It
+    /// isn't under `prefix`, so that the checkpoints survive a deletion of the store.
+    pub(super) checkpoint_prefix: Vec<u8>,
     /// The prefix of this daemon's checkpoints.
-    pub(super) own_checkpoints: Vec<u8>,
+    pub(super) own_checkpoint_prefix: Vec<u8>,
 }
 
 /// The value of the loss record, through which daemons inform each other that etcd was restored from a
@@ -83,7 +86,7 @@ pub(super) enum KeyKind<'a> {
 }
 
 impl Keys {
-    pub(super) fn new(prefix: &[u8], checkpoints: &[u8], own_id: DaemonId) -> Self {
+    pub(super) fn new(prefix: &[u8], checkpoint_prefix: &[u8], own_id: DaemonId) -> Self {
         let key = |letter: u8, suffix: &[u8]| [prefix, &[letter], suffix].concat();
         Self {
             prefix: prefix.to_vec(),
@@ -91,18 +94,18 @@ impl Keys {
             large_commit: key(LARGE_COMMIT, &[]),
             fence: key(FENCE, &own_id.0),
             own_presence: key(PRESENCE, &own_id.0),
-            presences: key(PRESENCE, &[]),
-            all_remote_logins: key(REMOTE_LOGINS, &[]),
-            own_parts: key(PART, &own_id.0),
+            presence_prefix: key(PRESENCE, &[]),
+            remote_logins_prefix: key(REMOTE_LOGINS, &[]),
+            own_part_prefix: key(PART, &own_id.0),
             loss: key(LOSS, &[]),
-            checkpoints: checkpoints.to_vec(),
-            own_checkpoints: [checkpoints, &own_id.0].concat(),
+            checkpoint_prefix: checkpoint_prefix.to_vec(),
+            own_checkpoint_prefix: [checkpoint_prefix, &own_id.0].concat(),
         }
     }
 
     /// Returns the key of this daemon's checkpoint with the name `id`.
     pub(super) fn checkpoint(&self, id: NonZeroU64) -> Vec<u8> {
-        [&self.own_checkpoints[..], &id.get().to_be_bytes()].concat()
+        [&self.own_checkpoint_prefix[..], &id.get().to_be_bytes()].concat()
     }
 
     /// Returns the etcd key of the data record with the given encrypted key.
@@ -111,18 +114,18 @@ impl Keys {
     }
 
     /// Returns the prefix of all data records.
-    pub(super) fn records(&self) -> Vec<u8> {
+    pub(super) fn record_prefix(&self) -> Vec<u8> {
         self.record(&[])
     }
 
     /// Returns the key of a daemon's presence.
     pub(super) fn presence(&self, id: DaemonId) -> Vec<u8> {
-        [&self.presences[..], &id.0].concat()
+        [&self.presence_prefix[..], &id.0].concat()
     }
 
     /// Returns the key of a daemon's list of remote logins.
     pub(super) fn remote_logins(&self, id: DaemonId) -> Vec<u8> {
-        [&self.all_remote_logins[..], &id.0].concat()
+        [&self.remote_logins_prefix[..], &id.0].concat()
     }
 
     /// Classifies a key that was read from etcd.
@@ -146,6 +149,7 @@ pub(super) fn encode<T: Stored>(content: &T) -> Vec<u8> {
 
 /// Decodes a result of [`encode`].
 pub(super) fn decode<T: Stored>(value: &[u8]) -> Result<T, StoreError> {
+    // An empty value is reported as format 0, which doesn't exist.
     let (format, content) = value.split_first().unwrap_or((&0, &[]));
     read(*format, content).map_err(|_| {
         StoreError::Etcd(format!(

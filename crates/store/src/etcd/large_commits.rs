@@ -3,8 +3,8 @@
 //! A large commit has three steps:
 //!
 //! 1. The writes are staged in *parts*, under keys that no reader knows yet.
-//! 2. One transaction stores the prefix of those keys in the large-commit record. From then on the commit is
-//!    durable, and `load` overlays the parts on the regular records.
+//! 2. One transaction stores the prefix of those keys in the *large-commit record*. From then on the commit
+//!    is durable, and counts as *pending*: `load` overlays the parts on the regular records.
 //! 3. The writes are moved to their final keys. If the daemon dies during this step, the next daemon to
 //!    commit completes it.
 
@@ -22,7 +22,7 @@ impl EtcdStore {
         self.delete_abandoned_parts()?;
 
         let id: [u8; 16] = rand::random();
-        let prefix = [&self.keys.own_parts[..], &id].concat();
+        let prefix = [&self.keys.own_part_prefix[..], &id].concat();
         for (number, batch) in (0u32..).zip(TRANSACTION_LIMIT.split(writes)) {
             let writes = batch.into_iter().map(|Write { key, value }| PartWrite { key, value }).collect();
             let key = [&prefix[..], &number.to_be_bytes()].concat();
@@ -42,11 +42,12 @@ impl EtcdStore {
         let Some(record) = response.record(key) else { return Ok(()) };
         let prefix = decode::<LargeCommit>(&record.value)?.parts;
 
-        // If the revision has been compacted, another daemon is completing the commit too.
+        // Give up if etcd has compacted the revision during the read. A pending commit blocks all others, so
+        // the daemon that commits next will complete it.
         let Some(parts) = self.read_unless_compacted(&prefix, response.revision)? else { return Ok(()) };
 
-        // Each transaction requires that the commit is still pending, so that none can overwrite a later
-        // commit.
+        // Each transaction requires that the commit is still pending. Once another daemon has completed it,
+        // these writes could overwrite a later commit.
         let when = vec![(key.clone(), record.mod_revision)];
         for part in parts {
             let writes = decode::<Part>(&part.value)?.writes;
@@ -67,8 +68,8 @@ impl EtcdStore {
     /// Deletes the parts that this daemon staged for earlier commits that failed. Nothing is deleted while a
     /// large commit is pending, because that commit may still need its parts.
     fn delete_abandoned_parts(&self) -> Result<(), StoreError> {
-        let when = vec![(self.keys.large_commit.clone(), 0)];
-        let then = vec![Operation::DeleteAll(self.keys.own_parts.clone())];
+        let when = vec![(self.keys.large_commit.clone(), ABSENT)];
+        let then = vec![Operation::DeleteAll(self.keys.own_part_prefix.clone())];
         self.transact(Transaction { when, then, ..Transaction::default() }).map(drop)
     }
 }

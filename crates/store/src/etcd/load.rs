@@ -1,4 +1,7 @@
 //! Reads a consistent snapshot of the store from etcd, and starts the watch for later commits.
+//!
+//! A load first reads the store's metadata, which [`Keys`](super::keys::Keys) describes. It then reads the
+//! data records page by page, at the etcd revision of that first read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,8 +14,8 @@ use super::keys::{KeyKind, decode};
 use super::state::{Position, StateWatcher};
 use crate::{Snapshot, StoreError};
 
-/// How often loading is attempted while etcd returns stale responses, or compacts the revision that is being
-/// read.
+/// How many times loading is attempted while etcd returns stale responses, or compacts the revision that is
+/// being read.
 const MAX_ATTEMPTS: usize = 20;
 
 /// The stored value of each data record, by its key in etcd.
@@ -53,8 +56,8 @@ impl EtcdStore {
             Operation::Get(self.keys.large_commit.clone()),
             Operation::Get(self.keys.fence.clone()),
             Operation::Get(self.keys.loss.clone()),
-            Operation::GetAll(self.keys.presences.clone()),
-            Operation::GetAll(self.keys.checkpoints.clone()),
+            Operation::GetAll(self.keys.presence_prefix.clone()),
+            Operation::GetAll(self.keys.checkpoint_prefix.clone()),
         ];
         self.transact(Transaction { then, ..Transaction::default() })
     }
@@ -62,12 +65,13 @@ impl EtcdStore {
     /// Reads the data records at the etcd revision of `metadata`. Returns `None` if etcd has compacted that
     /// revision.
     fn read_records(&self, metadata: &TxnResponse) -> Result<Option<RawRecords>, StoreError> {
-        let Some(stored) = self.read_unless_compacted(&self.keys.records(), metadata.revision)? else {
+        let Some(stored) = self.read_unless_compacted(&self.keys.record_prefix(), metadata.revision)? else {
             return Ok(None);
         };
         let mut records: RawRecords = stored.into_iter().map(|record| (record.key, record.value)).collect();
 
-        // The writes of a pending large commit may not have reached their final keys, so overlay its parts.
+        // A commit that is too large for one transaction stages its writes in separate parts. If such a
+        // commit is pending, its writes may not have reached their final keys, so apply the parts on top.
         let Some(large_commit) = metadata.record(&self.keys.large_commit) else { return Ok(Some(records)) };
         let prefix = decode::<LargeCommit>(&large_commit.value)?.parts;
         let Some(parts) = self.read_unless_compacted(&prefix, metadata.revision)? else { return Ok(None) };
@@ -108,8 +112,8 @@ impl EtcdStore {
         }
     }
 
-    /// Resets the state to the loaded `head`, and watches for the changes after the etcd revision of
-    /// `metadata`.
+    /// Records that the store was loaded at the position `head`, and watches for the changes after the etcd
+    /// revision of `metadata`.
     fn restart_watch(&self, metadata: &TxnResponse, head: Position) {
         let generation = {
             let mut inner = self.state.lock();
@@ -130,6 +134,7 @@ impl EtcdStore {
     pub(super) fn decrypt_key(&self, etcd_key: &[u8]) -> Result<Vec<u8>, StoreError> {
         let encrypted = match self.keys.kind(etcd_key) {
             KeyKind::Record(encrypted) => encrypted,
+            // No encrypted key is empty, so decrypting fails below.
             _ => &[],
         };
 

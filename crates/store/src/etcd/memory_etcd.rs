@@ -13,14 +13,14 @@ use crate::{Store, StoreError};
 /// The maximum number of operations in a transaction, which is etcd's default.
 const MAX_OPERATIONS: usize = 128;
 /// The maximum size of a transaction in bytes, which is etcd's default.
-const MAX_BYTES: usize = 3 * 512 * 1024;
+const MAX_TRANSACTION_SIZE: usize = 3 * 512 * 1024;
 /// The number of records in a page. It is small, so that tests exercise paging.
 const PAGE_SIZE: usize = 50;
 
 /// The keys and the history of an etcd cluster. A clone serves as a snapshot that can be restored later.
 #[derive(Clone, Debug)]
 pub struct EtcdContent {
-    cluster: u64,
+    cluster_id: u64,
     revision: EtcdRevision,
     /// The value of each key, and the revision that last modified it.
     records: BTreeMap<Vec<u8>, (Vec<u8>, EtcdRevision)>,
@@ -32,7 +32,7 @@ pub struct EtcdContent {
 
 impl Default for EtcdContent {
     fn default() -> Self {
-        Self { cluster: 1, revision: 1, records: BTreeMap::new(), events: Vec::new(), compacted: 0 }
+        Self { cluster_id: 1, revision: 1, records: BTreeMap::new(), events: Vec::new(), compacted: 0 }
     }
 }
 
@@ -60,7 +60,7 @@ impl EtcdContent {
         if self.events.len() > events_before {
             self.revision += 1;
         }
-        Ok(TxnResponse { succeeded, cluster: self.cluster, revision: self.revision, records })
+        Ok(TxnResponse { succeeded, cluster: self.cluster_id, revision: self.revision, records })
     }
 
     /// Returns a page of records, like [`EtcdClient::page`]. Old values aren't kept, so `at` must be the
@@ -106,8 +106,8 @@ impl EtcdContent {
         self.revision
     }
 
-    /// Executes one operation of the transaction for the next revision, and appends what it reads to
-    /// `records`.
+    /// Executes one operation. Writes are assigned the next revision, and the results of reads are appended
+    /// to `records`.
     fn execute(&mut self, operation: &Operation, records: &mut Vec<EtcdRecord>) {
         let mod_revision = self.revision + 1;
         match operation {
@@ -131,7 +131,7 @@ impl EtcdContent {
 
     /// Returns the revision that last modified `key`, or 0 if the key doesn't exist.
     fn mod_revision(&self, key: &[u8]) -> EtcdRevision {
-        self.records.get(key).map_or(0, |(_, mod_revision)| *mod_revision)
+        self.records.get(key).map_or(ABSENT, |(_, mod_revision)| *mod_revision)
     }
 
     fn with_prefix(&self, prefix: &[u8]) -> impl Iterator<Item = (&Vec<u8>, &(Vec<u8>, EtcdRevision))> {
@@ -155,7 +155,7 @@ fn check_limits(Transaction { when, then, otherwise, .. }: &Transaction) -> Resu
         Operation::Put(key, value) => key.len() + value.len(),
         _ => 0,
     });
-    if sizes.sum::<usize>() > MAX_BYTES {
+    if sizes.sum::<usize>() > MAX_TRANSACTION_SIZE {
         return Err(EtcdError::Rejected("request is too large".to_owned()));
     }
     Ok(())
@@ -205,7 +205,8 @@ impl MemoryEtcd {
         *self.content.lock() = snapshot;
     }
 
-    /// Opens the test store as the daemon of the machine with the given number.
+    /// Opens a store in this etcd. Calls with different `machine` numbers act as different daemons that share
+    /// the same store.
     ///
     /// # Panics
     ///
@@ -266,6 +267,7 @@ impl EtcdClient for MemoryEtcd {
             None => watcher.on_compacted(),
         }
 
+        // The returned guard holds the strong reference, so dropping it cancels the watch.
         watches.push((prefix.to_vec(), Arc::downgrade(&watcher)));
         Box::new(watcher)
     }
@@ -292,8 +294,8 @@ impl KeyCipher for PlainKeys {
     }
 }
 
-/// A checkpoint marker in memory. Clones share their content, so a clone can outlive a daemon as a file
-/// would.
+/// A [`CheckpointMarker`] in memory. Clones share their content, so a test can pass the same marker to a
+/// restarted daemon, as if it were a file.
 #[derive(Clone, Default)]
 pub struct MemoryMarker(pub Arc<Mutex<Option<Acknowledged>>>);
 

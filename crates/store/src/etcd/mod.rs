@@ -2,11 +2,13 @@
 //!
 //! - A commit is one etcd transaction, which succeeds only if no other commit came first (`commits.rs`).
 //! - An etcd watch delivers the commits of other daemons (`state.rs`).
-//! - Every second, each daemon asks etcd for the latest revision. A daemon that has applied that revision may
-//!   serve requests for the duration of a [`READ_LEASE`] (`heartbeat.rs`).
+//! - Every second, each daemon queries etcd for the latest revision. A daemon that has applied that revision
+//!   holds a *read lease*: it may serve requests for the duration [`READ_LEASE`] (`heartbeat.rs`).
 //! - A commit is acknowledged once every other daemon has applied it, or has lost its read lease (`sync.rs`).
-//! - A logout waits only for the daemons that may serve its ticket (`remote_logins.rs`).
-//! - A daemon detects that etcd was restored from a snapshot, and stops the other daemons (`history.rs`).
+//! - A commit that logs a client out waits only for the daemons that may serve that client
+//!   (`remote_logins.rs`).
+//! - Each daemon keeps rewriting a key of its own, its *checkpoint*. If the last write is missing, etcd was
+//!   restored from a snapshot, and the daemon stops itself and the other daemons (`history.rs`).
 //!
 //! Two kinds of revision appear here: a [`Revision`] counts the changes to this store, and an
 //! [`EtcdRevision`] counts the transactions of the whole etcd cluster. `docs/guides/several-machines.md`
@@ -54,8 +56,8 @@ pub use self::shared_store::{Commit, Events, OtherDaemon, SharedStore};
 use self::state::State;
 use crate::{BatchLimit, Revision, Snapshot, Store, StoreError, Write};
 
-/// How long a daemon may serve requests from its state after it last asked etcd whether that state is
-/// current. The lease is long enough to outlast a leader election in etcd, which takes about two seconds.
+/// How long a daemon may serve requests after it has confirmed with etcd that its state is current. The lease
+/// is long enough to outlast a leader election in etcd, which takes about two seconds.
 pub const READ_LEASE: Duration = Duration::from_secs(5);
 
 /// Identifies a daemon.
@@ -81,17 +83,18 @@ pub struct EtcdParts {
     /// The prefix of all keys of this store. No key of another store may start with it.
     pub prefix: Vec<u8>,
     /// The prefix of the checkpoints' keys. Code that deletes the store must keep the checkpoints, because
-    /// they distinguish a deletion from a restored snapshot.
+    /// they show that the store was deleted on purpose, and not lost by restoring a snapshot.
     pub checkpoints: Vec<u8>,
-    /// Encrypts the keys of records.
+    /// Encrypts the caller's record keys before they become part of etcd keys.
     pub cipher: Arc<dyn KeyCipher>,
     /// The ID of this daemon.
     pub daemon: DaemonId,
     /// The host name of this machine.
     pub machine: String,
-    /// Identifies the machine and the home directory. No two running processes have the same place.
+    /// An opaque ID of this machine and home directory, which no two running daemons share. It distinguishes
+    /// a restart from a second daemon that runs on a copy of the home directory.
     pub place: Vec<u8>,
-    /// The local record of the last state that this daemon acknowledged.
+    /// The local storage in which this daemon records the last write of its checkpoint.
     pub marker: Box<dyn CheckpointMarker>,
 }
 
@@ -103,11 +106,11 @@ pub struct EtcdStore {
     daemon: DaemonId,
     machine: String,
     place: Vec<u8>,
-    /// A random value that distinguishes this start of the daemon from other starts.
-    start: [u8; 16],
-    /// The random name of this start's checkpoint (see `history.rs`).
+    /// A random ID that is new each time the daemon opens the store.
+    start_id: [u8; 16],
+    /// The random ID in the key of this daemon's current checkpoint.
     checkpoint_id: NonZeroU64,
-    /// The key of this start's checkpoint in etcd.
+    /// The etcd key of that checkpoint.
     checkpoint_key: Vec<u8>,
     state: Arc<State>,
     remote_logins: RemoteLogins,
@@ -145,7 +148,7 @@ impl EtcdStore {
             daemon,
             machine,
             place,
-            start: rand::random(),
+            start_id: rand::random(),
             checkpoint_id,
             remote_logins: RemoteLogins::default(),
             watch: Mutex::default(),
@@ -158,19 +161,20 @@ impl EtcdStore {
         Ok(self.client.transact(&transaction)?)
     }
 
-    /// Returns the store's revision according to the head record in `response`, or 0 if there is no commit
-    /// yet.
+    /// Returns the store's revision according to `response`, which must have read the head record. Returns 0
+    /// if that record doesn't exist, because the store has no commit yet.
     fn head_revision(&self, response: &TxnResponse) -> Result<Revision, StoreError> {
         let Some(record) = response.record(&self.keys.head) else { return Ok(0) };
         Ok(decode::<Head>(&record.value)?.revision)
     }
 
-    /// Waits until the state has been signaled since its count was `seen`, or until `timeout` has passed.
-    fn wait_for_signal(&self, seen: u64, timeout: Duration) {
-        self.client.wait_for_signal(&self.state.signal, seen, timeout);
+    /// Waits until `state` changes, or until `timeout` has passed. `seen_count` is the [`Signal::count`] from
+    /// before the caller inspected the state, so a change since then ends the wait immediately.
+    fn wait_for_signal(&self, seen_count: u64, timeout: Duration) {
+        self.client.wait_for_signal(&self.state.signal, seen_count, timeout);
     }
 
-    /// Sleeps for `delay`, or until the state is next signaled.
+    /// Sleeps for `delay`, but wakes up early if `state` changes.
     fn sleep(&self, delay: Duration) {
         self.wait_for_signal(self.state.signal.count(), delay);
     }

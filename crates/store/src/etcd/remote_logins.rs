@@ -1,13 +1,15 @@
 //! Tracks which daemons a logout has to wait for.
 //!
-//! A *remote login* is a program that presents a ticket from one daemon to another daemon. Before a daemon
-//! serves such a program, it adds the program to its list in etcd, and reads the latest revision in the same
-//! transaction. A logout reads all lists after its commit. So either the logout finds the program in the list
-//! and waits for the daemon, or the daemon sees the logout's revision and applies it before serving the
-//! program.
+//! A client program logs in at one daemon, and receives a *ticket* as proof. A logout is a commit that
+//! revokes the ticket. If the program presents its ticket to a different daemon, that is a *remote login*.
 //!
-//! A daemon without a list may serve any ticket, so every logout waits for it. Earlier versions write no
-//! list.
+//! Each daemon keeps a *list* of its remote logins in etcd. Before a daemon serves such a program, it adds
+//! the program to its list, and reads the latest revision in the same transaction. A logout reads all lists
+//! after its commit. So either the logout finds the program in the list and waits for the daemon, or the
+//! daemon sees the logout's revision and applies it before serving the program.
+//!
+//! A daemon without a list may serve any ticket, so every logout waits for it. This covers earlier versions
+//! of Strongroom, which write no list.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,16 +26,16 @@ use crate::{Revision, StoreError};
 /// The size of a list, in bits. A list is a bitmap in which several programs can share a bit, so it never
 /// grows. A collision only makes a logout wait for a daemon unnecessarily.
 const BITMAP_BITS: usize = 4096;
-/// How often writing the list is attempted. An attempt fails if an earlier write, whose response was lost,
-/// has changed the list.
+/// How many times writing the list is attempted. An attempt fails if an earlier write has changed the list,
+/// but its response was lost.
 const MAX_ATTEMPTS: usize = 3;
 
 /// A random ID that a program shares with its forked children.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProgramId(pub [u8; 16]);
 
-/// A guard for a registered remote login. The program's logouts wait for this daemon at least until it is
-/// dropped.
+/// A guard for a registered remote login. As long as the guard exists, the program's logouts wait for this
+/// daemon.
 #[derive(Debug)]
 pub struct RemoteLogin {
     /// The store's revision at the time of the registration. Logouts up to this revision didn't wait for this
@@ -54,7 +56,7 @@ pub(super) struct RemoteLogins {
     /// Locked while a thread writes the list. One write also covers the threads that are waiting for this
     /// lock.
     stored: Mutex<StoredList>,
-    /// The number of writes that have failed.
+    /// The number of writes that have failed. A waiting thread uses it to notice a failure.
     failures: AtomicU64,
 }
 
@@ -63,14 +65,14 @@ pub(super) struct RemoteLogins {
 enum StoredList {
     /// The list was last modified at this etcd revision.
     Written(EtcdRevision),
-    /// The list was found missing when the store had this revision. It is never recreated, because a delayed
-    /// request could then bring back an outdated list.
+    /// The list was found missing when the store had this revision, so every later logout waits for this
+    /// daemon. The list is never recreated, because a delayed request could then bring back an outdated one.
     Deleted(Revision),
 }
 
 impl Default for StoredList {
     fn default() -> Self {
-        Self::Written(0)
+        Self::Written(ABSENT)
     }
 }
 
@@ -91,14 +93,14 @@ impl RemoteLogins {
 impl EtcdStore {
     /// Returns the operation that stores this daemon's list with the given `bits` set.
     ///
-    /// The value starts with the ID of this start. If an earlier version later runs as the same daemon, it
-    /// leaves the list in place, and the ID reveals that the list is outdated.
+    /// The value starts with this process's `start_id`. If an earlier version of Strongroom later runs as the
+    /// same daemon, it neither updates nor deletes the list. The ID then reveals that the list is outdated.
     pub(super) fn put_remote_logins(&self, bits: impl IntoIterator<Item = usize>) -> Operation {
         let mut bitmap = [0; BITMAP_BITS / 8];
         for bit in bits {
             bitmap[bit / 8] |= 1 << (bit % 8);
         }
-        Operation::Put(self.keys.remote_logins(self.daemon), [&self.start[..], &bitmap].concat())
+        Operation::Put(self.keys.remote_logins(self.daemon), [&self.start_id[..], &bitmap].concat())
     }
 
     /// Adds `program` to this daemon's list in etcd, unless its bit is already stored.
@@ -129,20 +131,21 @@ impl EtcdStore {
     fn write_remote_logins(&self, stored: &mut StoredList) -> Result<(), StoreError> {
         let registrations = {
             let mut registrations = self.remote_logins.registrations.lock();
+            // Drop the registrations that only the map still refers to.
             registrations.retain(|_, registration| Arc::strong_count(registration) > 1);
             registrations.clone()
         };
 
         let revision = self.replace_list(stored, self.put_remote_logins(registrations.keys().copied()))?;
         for registration in registrations.values() {
-            // A bit that was stored before keeps its earlier revision.
+            // This fails for a bit that was stored before, which correctly keeps its earlier revision.
             let _ = registration.set(revision);
         }
         Ok(())
     }
 
-    /// Replaces the list with `write`, or deletes the list if etcd is full. Returns the store's revision at
-    /// that time.
+    /// Replaces the list with `write`, and returns the store's revision at that time. If etcd is full, this
+    /// deletes the list instead, so that every logout waits for this daemon.
     fn replace_list(&self, stored: &mut StoredList, mut write: Operation) -> Result<Revision, StoreError> {
         let key = self.keys.remote_logins(self.daemon);
         let reads = [Operation::Get(self.keys.head.clone()), Operation::Get(key.clone())];
@@ -153,7 +156,7 @@ impl EtcdStore {
                 StoredList::Deleted(revision) => return Ok(revision),
             };
 
-            // A delayed request can reach etcd after later ones, and must not overwrite their list.
+            // The condition keeps a delayed request from overwriting a list that was written after it.
             let transaction = Transaction {
                 when: vec![(key.clone(), expected_revision)],
                 then: [write.clone()].into_iter().chain(reads.clone()).collect(),
@@ -171,7 +174,10 @@ impl EtcdStore {
             let Some(revision) = self.trusted_head_revision(&response) else { break };
             *stored = match response.record(&key) {
                 None => StoredList::Deleted(revision),
-                Some(list) if list.value.starts_with(&self.start) => StoredList::Written(list.mod_revision),
+                Some(list) if list.value.starts_with(&self.start_id) => {
+                    StoredList::Written(list.mod_revision)
+                }
+                // Another process with this daemon's ID has written the list.
                 Some(_) => break,
             };
             if response.succeeded || matches!(stored, StoredList::Deleted(_)) {
@@ -181,20 +187,20 @@ impl EtcdStore {
         Err(StoreError::Etcd("it doesn't accept the list of this daemon's guests".to_owned()))
     }
 
-    /// Returns the daemons that haven't registered a remote login of `program`. Each of them will apply
-    /// `revision` before it serves the program with another daemon's ticket. The result is empty if etcd
-    /// doesn't respond.
+    /// Returns the daemons that the logout at `revision` need not wait for, because they haven't registered a
+    /// remote login of `program`. Each of them will apply `revision` before it accepts such a login. The
+    /// result is empty if etcd doesn't respond.
     pub(super) fn daemons_without_login(&self, program: ProgramId, revision: Revision) -> Vec<DaemonId> {
         let then = vec![
             Operation::Get(self.keys.head.clone()),
-            Operation::GetAll(self.keys.presences.clone()),
-            Operation::GetAll(self.keys.all_remote_logins.clone()),
+            Operation::GetAll(self.keys.presence_prefix.clone()),
+            Operation::GetAll(self.keys.remote_logins_prefix.clone()),
         ];
         let Ok(response) = self.client.transact(&Transaction { then, ..Transaction::default() }) else {
             return Vec::new();
         };
 
-        // A stale response from before the logout's commit could miss a registration.
+        // Don't trust a stale response from before the logout's commit, because it could miss a registration.
         if self.trusted_head_revision(&response).is_none_or(|head| head < revision) {
             return Vec::new();
         }
@@ -209,16 +215,17 @@ impl EtcdStore {
             .collect()
     }
 
-    /// If `record` is a daemon's presence, returns the daemon's ID and its bitmap in `response`. Returns
-    /// `None` if the daemon has no valid list from its current start.
+    /// If `record` is the presence of a daemon (the record that shows that it is running), returns the
+    /// daemon's ID and its bitmap in `response`. Returns `None` if the daemon's current process hasn't
+    /// written a valid list.
     fn bitmap_for_presence<'a>(
         &self,
         response: &'a TxnResponse,
         record: &EtcdRecord,
     ) -> Option<(DaemonId, &'a [u8; BITMAP_BITS / 8])> {
         let KeyKind::Presence(id) = self.keys.kind(&record.key) else { return None };
-        let start = decode::<Presence>(&record.value).ok()?.start;
-        let bitmap = response.record(&self.keys.remote_logins(id))?.value.strip_prefix(&start)?;
+        let start_id = decode::<Presence>(&record.value).ok()?.start;
+        let bitmap = response.record(&self.keys.remote_logins(id))?.value.strip_prefix(&start_id)?;
         Some((id, bitmap.try_into().ok()?))
     }
 

@@ -1,10 +1,14 @@
 //! The [`SharedStore`] trait, through which a daemon coordinates with the other users of a store, and its
 //! implementation for etcd.
+//!
+//! A daemon may serve requests only while it holds a *read lease*, which it renews with regular *heartbeats*
+//! to etcd. It reports the revision that it has applied in a record of its own, its *presence*. A commit
+//! waits for each daemon that has a presence, until that daemon has applied the commit or lost its lease.
 
 use std::time::Duration;
 
 use super::client::{Operation, Transaction};
-use super::heartbeat::PRESENCE_TIMEOUT;
+use super::heartbeat::{PRESENCE_TIMEOUT, Timing};
 use super::{DaemonId, EtcdStore, ProgramId, RemoteLogin};
 use crate::{Revision, StoreError, Write};
 
@@ -29,8 +33,8 @@ pub trait SharedStore: Send + Sync {
     /// [`StoreError::Damaged`] if a record has a key that this store didn't write.
     fn take_events(&self) -> Result<Events, StoreError>;
 
-    /// Waits until [`Self::take_events`] or [`Self::heartbeat`] has work to do, or until `timeout` has
-    /// passed.
+    /// Waits until [`Self::take_events`] or [`Self::heartbeat_if_scheduled`] has work to do, or until
+    /// `timeout` has passed.
     fn wait(&self, timeout: Duration);
 
     /// Waits until the commits up to `revision` have arrived from etcd, or until `timeout` has passed.
@@ -39,13 +43,16 @@ pub trait SharedStore: Send + Sync {
     /// Records that this daemon has applied all changes up to `revision`.
     fn set_applied(&self, revision: Revision);
 
-    /// Reports the applied revision to the other daemons, and renews this daemon's read lease. Unless `force`
-    /// is set, the call does nothing until the next heartbeat is due or this daemon has something new to
-    /// report.
-    fn heartbeat(&self, force: bool);
+    /// Sends a heartbeat, which renews this daemon's read lease, and reports the applied revision to the
+    /// other daemons if necessary.
+    fn heartbeat_now(&self);
+
+    /// Like [`Self::heartbeat_now`], but does nothing unless the heartbeat interval has passed, or this
+    /// daemon has something new to report.
+    fn heartbeat_if_scheduled(&self);
 
     /// Compares this machine's clock with the clocks of the other machines. Call this once, after the first
-    /// [`Self::heartbeat`].
+    /// heartbeat.
     ///
     /// # Errors
     ///
@@ -59,16 +66,17 @@ pub trait SharedStore: Send + Sync {
     /// Waits until every other daemon has applied `revision`, or has stopped serving from an older state.
     fn sync(&self, revision: Revision);
 
-    /// Makes the logouts of `program` wait for this daemon. Call this before serving a ticket that another
-    /// daemon has issued.
+    /// Makes the logouts of a client `program` wait for this daemon. Call this before serving a program that
+    /// has logged in at another daemon.
     ///
     /// # Errors
     ///
     /// [`StoreError::Etcd`] if etcd doesn't respond.
     fn register_remote_login(&self, program: ProgramId) -> Result<RemoteLogin, StoreError>;
 
-    /// Like [`Self::sync`], for a revision that logs out `program`. It waits fully for the ticket's `issuer`
-    /// and for the daemons that have registered the program's login, but only briefly for all other daemons.
+    /// Like [`Self::sync`], for a revision that logs out `program`. It waits fully for the `issuer`, at which
+    /// the program logged in, and for the daemons that have registered it as a remote login. It waits only
+    /// briefly for all other daemons.
     fn sync_logout(&self, revision: Revision, program: ProgramId, issuer: DaemonId);
 
     /// Returns the other daemons that use the store.
@@ -87,8 +95,7 @@ pub trait SharedStore: Send + Sync {
     /// Stops serving from the store and deregisters this daemon, so that other daemons no longer wait for it.
     fn leave(&self);
 
-    /// Returns the error that has stopped this daemon's use of the store until an operator intervenes, if
-    /// any.
+    /// Returns the error if this daemon has stopped using the store, and needs an operator's intervention.
     fn stopped(&self) -> Option<StoreError>;
 }
 
@@ -140,6 +147,7 @@ impl SharedStore for EtcdStore {
         let mut commits = Vec::with_capacity(pending.len());
         for commit in pending {
             let mut writes = Vec::new();
+            // `writes` is always `Some` here, because a large commit causes a reload instead.
             for Write { key, value } in commit.writes.into_iter().flatten() {
                 writes.push(Write { key: self.decrypt_key(&key)?, value });
             }
@@ -149,7 +157,7 @@ impl SharedStore for EtcdStore {
     }
 
     fn wait(&self, timeout: Duration) {
-        let seen = self.state.signal.count();
+        let seen_count = self.state.signal.count();
         let now = self.client.now();
 
         let until_heartbeat = {
@@ -159,13 +167,13 @@ impl SharedStore for EtcdStore {
             }
             inner.next_heartbeat.saturating_sub(now)
         };
-        self.wait_for_signal(seen, timeout.min(until_heartbeat));
+        self.wait_for_signal(seen_count, timeout.min(until_heartbeat));
     }
 
     fn wait_for(&self, revision: Revision, timeout: Duration) {
         let deadline = self.client.now() + timeout;
         loop {
-            let seen = self.state.signal.count();
+            let seen_count = self.state.signal.count();
             let now = self.client.now();
 
             let inner = self.state.lock();
@@ -174,7 +182,7 @@ impl SharedStore for EtcdStore {
             }
             drop(inner);
 
-            self.wait_for_signal(seen, deadline - now);
+            self.wait_for_signal(seen_count, deadline - now);
         }
     }
 
@@ -191,8 +199,12 @@ impl SharedStore for EtcdStore {
         }
     }
 
-    fn heartbeat(&self, force: bool) {
-        self.send_heartbeat(force);
+    fn heartbeat_now(&self) {
+        self.send_heartbeat(Timing::Now);
+    }
+
+    fn heartbeat_if_scheduled(&self) {
+        self.send_heartbeat(Timing::IfScheduled);
     }
 
     fn compare_clocks(&self) -> Result<(), StoreError> {
@@ -220,7 +232,8 @@ impl SharedStore for EtcdStore {
         let inner = self.state.lock();
 
         let others = inner.peers.iter().map(|(id, peer)| {
-            // While etcd is full, even a live daemon can't write its presence.
+            // A daemon that has stopped updating its presence counts as dead, unless etcd is full. In that
+            // case even a live daemon can't write.
             let is_dead = !inner.is_full && now >= peer.last_seen + PRESENCE_TIMEOUT;
             let is_reachable = !peer.presence.is_excluded && !is_dead;
             OtherDaemon { id: *id, is_reachable, nodes: peer.presence.nodes.clone() }
@@ -238,8 +251,8 @@ impl SharedStore for EtcdStore {
     }
 
     fn leave(&self) {
-        // Give up the read lease first, because commits stop waiting for this daemon once its presence is
-        // gone.
+        // Stop serving requests before deregistering in etcd. Once this daemon is deregistered, other daemons
+        // acknowledge commits without waiting for it, so it could otherwise serve outdated data.
         let mut inner = self.state.lock();
         let presence_revision = inner.presence_revision;
         self.state.close(&mut inner);
@@ -254,7 +267,8 @@ impl SharedStore for EtcdStore {
             ..Transaction::default()
         };
 
-        // If the deletion fails, the other daemons wait for this daemon once, and then exclude it.
+        // A failure can be ignored. The next commit of another daemon then waits for this daemon in vain, and
+        // marks it as excluded, so that later commits don't wait.
         let _ = self.client.transact(&transaction);
     }
 

@@ -1,5 +1,17 @@
 //! This daemon's view of the store in etcd, and the watcher that keeps the view up to date.
 //!
+//! The fields refer to these records in etcd:
+//!
+//! | record | purpose | details |
+//! |---|---|---|
+//! | head | holds the store's revision, and is the last write of each commit | `commits.rs` |
+//! | fence | identifies a daemon's last commit | `commits.rs` |
+//! | presence | holds the revision that a daemon has applied | `heartbeat.rs` |
+//! | checkpoint, loss record | detect and report that etcd was restored from a snapshot | `history.rs` |
+//!
+//! A daemon serves requests only while it holds a *read lease* (see [`READ_LEASE`]). An *excluded* daemon is
+//! one that the commits of other daemons have stopped waiting for.
+//!
 //! Every `Duration` that denotes a point in time is a reading of [`EtcdClient::now`].
 
 use std::collections::{BTreeMap, VecDeque};
@@ -52,7 +64,7 @@ pub(super) struct Inner {
     /// The etcd revision that last wrote this daemon's checkpoint.
     pub(super) checkpoint_revision: EtcdRevision,
     /// The store's revision when the checkpoint was last written.
-    pub(super) checkpointed: Revision,
+    pub(super) checkpointed_revision: Revision,
     /// The etcd revision that last modified the loss record.
     pub(super) loss_revision: EtcdRevision,
     /// The highest etcd revision in the response to any heartbeat.
@@ -72,7 +84,7 @@ pub(super) struct Inner {
     pub(super) reported: Revision,
     /// Whether the other daemons wait for this daemon when they commit.
     pub(super) is_awaited: bool,
-    /// The latest query on which the read lease can be based.
+    /// The latest query that found the store's revision. The read lease is counted from it.
     pub(super) last_query: Option<HeadQuery>,
     /// The error that has stopped this daemon's use of the store.
     pub(super) stopped: Option<StoreError>,
@@ -89,6 +101,7 @@ pub(super) struct Inner {
     pub(super) retry_at: Duration,
     /// When etcd's responses started to be older than earlier responses.
     pub(super) stale_since: Option<Duration>,
+    /// The oldest logout that may still be missing on daemons that it didn't wait for.
     pub(super) unsynced_logout: Option<UnsyncedLogout>,
     /// Whether etcd is full, so that no daemon can write its presence.
     pub(super) is_full: bool,
@@ -101,8 +114,8 @@ pub(super) struct Position {
     pub(super) etcd_revision: EtcdRevision,
 }
 
-/// A request that has shown the store's latest revision. Once this daemon has applied `revision`, its read
-/// lease runs from `sent_at`.
+/// A request to etcd that has found the store's latest `revision`. Once this daemon has applied that
+/// revision, its read lease runs from `sent_at`.
 #[derive(Clone, Copy)]
 pub(super) struct HeadQuery {
     pub(super) sent_at: Duration,
@@ -186,7 +199,8 @@ impl State {
         error
     }
 
-    /// Stops this daemon's use of the store for a regular shutdown, without logging an error.
+    /// Stops this daemon's use of the store for a regular shutdown, without logging an error. This revokes
+    /// the read lease, and makes later commits fail.
     pub(super) fn close(&self, inner: &mut Inner) {
         inner.stopped = Some(StoreError::Poisoned);
         self.update_lease(inner);
@@ -206,6 +220,7 @@ impl State {
     }
 
     /// Records a new presence of the daemon `id`. A `value` of `None` means that the presence was deleted.
+    /// This daemon's own presence is ignored, and so is a presence that isn't newer than the known one.
     fn update_peer(
         &self,
         inner: &mut Inner,
@@ -223,8 +238,8 @@ impl State {
             return;
         };
 
-        // An unreadable presence comes from an incompatible version. Commits don't wait for such a daemon,
-        // because it can't read them either.
+        // Ignore an unreadable presence, which comes from an incompatible version. Commits need not wait for
+        // such a daemon, because it can't read them either.
         let Ok(presence) = decode::<Presence>(value) else { return };
         let excluded_since = if presence.is_excluded {
             Some(previous.and_then(|peer| peer.excluded_since).unwrap_or(now))
@@ -246,8 +261,9 @@ impl State {
         }
 
         for EtcdEvent { key, value, mod_revision } in events {
-            // If the previous transaction wrote records but no head, it only completed a large commit. The
-            // reload for that commit covers those writes, so they are dropped here.
+            // A new transaction starts, so drop any writes that are left from the previous one. Writes are
+            // left only if that transaction had no head, because it merely moved a large commit's writes to
+            // their final keys. The caller gets those writes by reloading after the large commit.
             if inner.partial.etcd_revision != mod_revision {
                 inner.partial = PartialCommit { etcd_revision: mod_revision, ..PartialCommit::default() };
             }
@@ -288,7 +304,8 @@ impl Inner {
         self.latest_commit = self.latest_commit.max(position.revision);
         self.fence_revision = position.etcd_revision;
 
-        // The watch may have delivered this commit before the transaction's response arrived.
+        // Drop this commit from the queue, in case the watch delivered it before the transaction's response
+        // arrived. The caller must not apply it twice.
         while self.pending_commits.front().is_some_and(|commit| commit.position.revision <= position.revision)
         {
             self.pending_commits.pop_front();
@@ -300,7 +317,8 @@ impl Inner {
         self.must_reload || !self.pending_commits.is_empty()
     }
 
-    /// Takes the commits that the watch has delivered, or returns `None` if the caller must reload instead.
+    /// Takes the commits that the watch has delivered. Returns `None` if the caller must reload instead,
+    /// because commits are missing, or one of them is a large commit.
     pub(super) fn take_pending_commits(&mut self) -> Option<VecDeque<EncryptedCommit>> {
         if self.must_reload || self.pending_commits.iter().any(|commit| commit.writes.is_none()) {
             return None;
@@ -321,8 +339,8 @@ impl Inner {
         is_needed && now >= self.retry_at && self.may_report()
     }
 
-    /// Returns whether this daemon has applied all commits that it has seen. Until then it writes no
-    /// presence, because a new presence would make other daemons wait for it.
+    /// Returns whether this daemon may write its presence. It must first have applied all commits that it has
+    /// seen, because a new presence makes other daemons wait for it again.
     pub(super) fn may_report(&self) -> bool {
         self.applied >= self.latest_commit
     }

@@ -1,5 +1,8 @@
 //! Waits until the other daemons have applied a commit, or can no longer serve the state from before it.
 //!
+//! Each daemon reports the revision that it has applied in its *presence* record. It may serve requests only
+//! while it holds a *read lease*, which it must renew every few seconds (see `heartbeat.rs`).
+//!
 //! A daemon that doesn't report a commit in time is marked as *excluded* in its presence. An excluded daemon
 //! can't renew its read lease until it has written a new presence. So once [`LEASE_EXPIRY`] has passed, later
 //! commits don't have to wait for that daemon.
@@ -17,32 +20,35 @@ use crate::Revision;
 
 /// How long a commit waits for another daemon before it excludes that daemon.
 const EXCLUSION_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a logout waits for all daemons before it asks etcd which of them may serve its ticket. Healthy
-/// daemons report a commit well within this time.
+/// How long a logout waits for all daemons before it queries etcd for those that may serve the client.
+/// Healthy daemons report a commit well within this time.
 const LOGOUT_FAST_PATH_TIMEOUT: Duration = Duration::from_millis(50);
 
 impl EtcdStore {
-    /// Waits until no daemon can serve the ticket of `program` from a state before `revision`.
+    /// Waits until no daemon can serve the client `program` from a state before its logout at `revision`.
+    /// `issuer` is the daemon at which the program logged in.
     pub(super) fn sync_for_program(&self, revision: Revision, program: ProgramId, issuer: DaemonId) {
         let committed_at = self.client.now();
         if self.try_sync_until(revision, committed_at + LOGOUT_FAST_PATH_TIMEOUT) {
             return;
         }
 
+        // Let a later heartbeat exclude the daemons that are skipped below, if they still lag by then.
         let logout = UnsyncedLogout { revision, exclude_at: committed_at + EXCLUSION_TIMEOUT };
         self.state.lock().unsynced_logout.get_or_insert(logout);
 
-        // The issuer serves the ticket without registering a remote login, so it can never be skipped.
+        // Skip the daemons that aren't serving the program. The issuer serves it without listing it as a
+        // remote login, so the issuer is never skipped.
         let mut skipped = self.daemons_without_login(program, revision);
         skipped.retain(|id| *id != issuer);
         self.sync_except(&skipped, revision, committed_at);
     }
 
     /// Waits until all daemons that aren't excluded have applied `revision`, or until `deadline`. Returns
-    /// whether no daemon at all can still serve an older state.
+    /// `true` if no daemon, not even an excluded one, can still serve an older state.
     fn try_sync_until(&self, revision: Revision, deadline: Duration) -> bool {
         loop {
-            let seen = self.state.signal.count();
+            let seen_count = self.state.signal.count();
             let now = self.client.now();
 
             let inner = self.state.lock();
@@ -53,7 +59,7 @@ impl EtcdStore {
             }
             drop(inner);
 
-            self.wait_for_signal(seen, deadline - now);
+            self.wait_for_signal(seen_count, deadline - now);
         }
     }
 
@@ -65,7 +71,7 @@ impl EtcdStore {
         let mut has_excluded = false;
 
         loop {
-            let seen = self.state.signal.count();
+            let seen_count = self.state.signal.count();
             let now = self.client.now();
             let lagging = self.state.lock().copy_lagging_peers(revision, now, skipped);
             if lagging.is_empty() || now >= leases_expire_at {
@@ -82,12 +88,12 @@ impl EtcdStore {
             let deadline = if has_excluded { leases_expire_at } else { exclude_at };
             let wake_at =
                 lagging.iter().filter_map(|(_, peer)| peer.lease_expiry()).fold(deadline, Duration::min);
-            self.wait_for_signal(seen, wake_at.saturating_sub(now));
+            self.wait_for_signal(seen_count, wake_at.saturating_sub(now));
         }
     }
 
-    /// Excludes the daemons that still haven't applied a logout that skipped them. This spares later commits
-    /// from waiting for those daemons.
+    /// Excludes the daemons that a logout didn't wait for, if they still haven't applied it. Later commits
+    /// then don't have to wait for those daemons.
     pub(super) fn exclude_peers_missing_logout(&self) {
         let now = self.client.now();
         let lagging = {
@@ -112,14 +118,15 @@ impl EtcdStore {
                 when: vec![(key.clone(), peer.mod_revision)],
                 then: vec![
                     Operation::Put(key, encode(&Presence { is_excluded: true, ..peer.presence })),
-                    Operation::GetAll(self.keys.presences.clone()),
+                    Operation::GetAll(self.keys.presence_prefix.clone()),
                 ],
-                // The peer may have written a new presence that this daemon's watch hasn't delivered yet.
-                otherwise: vec![Operation::GetAll(self.keys.presences.clone())],
+                // If the peer has written a new presence meanwhile, read it. This daemon's watch may not have
+                // delivered it yet.
+                otherwise: vec![Operation::GetAll(self.keys.presence_prefix.clone())],
                 ..Transaction::default()
             };
 
-            // If the request fails, the commit simply waits until the peer's lease has expired.
+            // A failure can be ignored, because the commit then waits until the peer's lease has expired.
             let Ok(response) = self.client.transact(&transaction) else { continue };
             if response.succeeded {
                 tracing::warn!(

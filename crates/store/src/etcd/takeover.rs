@@ -1,4 +1,8 @@
 //! Opens the store in etcd by taking over from the previous process that had this daemon's ID.
+//!
+//! The takeover is one transaction, which writes this daemon's own records: its *presence*, which shows that
+//! it is running, its *fence*, its list of remote logins, and a new *checkpoint*. [`Keys`](super::keys::Keys)
+//! describes them.
 
 use std::time::Duration;
 
@@ -10,17 +14,17 @@ use super::keys::{decode, encode};
 use super::{Acknowledged, EtcdStore, contention_error};
 use crate::{Revision, StoreError};
 
-/// How often the takeover is attempted while other daemons keep invalidating its conditions.
+/// How many times the takeover is attempted while other daemons keep invalidating its conditions.
 const MAX_ATTEMPTS: usize = 20;
-/// How long to observe a daemon's presence to find out whether the daemon is alive. Within this time, the
-/// daemon either rewrites its presence or loses its read lease.
+/// How long to observe a daemon's presence to determine whether the daemon is alive. Within this time, the
+/// daemon either rewrites its presence or has to stop serving requests.
 pub(super) const LIVENESS_TIMEOUT: Duration = PRESENCE_INTERVAL.saturating_add(LEASE_EXPIRY);
 /// The maximum delay between two reads of the presences during [`LIVENESS_TIMEOUT`].
 pub(super) const LIVENESS_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl EtcdStore {
-    /// Verifies etcd's history, checks that no other process runs with this daemon's ID, and registers this
-    /// start.
+    /// Verifies that etcd hasn't lost acknowledged changes, checks that no other process runs with this
+    /// daemon's ID, and registers this process.
     pub(super) fn take_over(&self) -> Result<(), StoreError> {
         for _ in 0..MAX_ATTEMPTS {
             let (metadata, acknowledged) = self.verify_against_marker()?;
@@ -31,7 +35,7 @@ impl EtcdStore {
                 continue;
             }
 
-            if acknowledged.is_some_and(|state| state.start.is_none() && state.revision > 0) {
+            if acknowledged.is_some_and(|state| state.checkpoint_id.is_none() && state.revision > 0) {
                 tracing::warn!(
                     "an earlier version left no checkpoint in etcd, so only revisions were compared"
                 );
@@ -43,8 +47,9 @@ impl EtcdStore {
         Err(contention_error())
     }
 
-    /// Returns the transaction that writes this start's fence, presence, list of remote logins and
-    /// checkpoint. It fails if the history that was verified in `metadata` no longer holds.
+    /// Returns the transaction that writes this process's fence, presence, list of remote logins and
+    /// checkpoint. It fails if etcd has lost the previous checkpoint, or if the loss record has changed,
+    /// since `metadata` was read.
     fn takeover_transaction(
         &self,
         metadata: &TxnResponse,
@@ -52,10 +57,14 @@ impl EtcdStore {
     ) -> Transaction {
         let last_checkpoint = acknowledged.and_then(|state| self.find_checkpoint(metadata, state));
 
+        // The presence is marked as starting and excluded, so the other daemons don't wait for this one yet.
+        let applied = 0;
+        let presence = Presence { is_starting: true, is_excluded: true, ..self.presence(applied) };
+        let no_commit_id = [0; 16];
+
         let mut then = vec![
-            self.put_fence([0; 16]),
-            // The presence is marked as starting, so the other daemons don't wait for this daemon yet.
-            Operation::Put(self.keys.own_presence.clone(), encode(&self.presence(0, true))),
+            self.put_fence(no_commit_id),
+            Operation::Put(self.keys.own_presence.clone(), encode(&presence)),
             self.put_remote_logins([]),
             self.put_checkpoint(),
         ];
@@ -76,12 +85,13 @@ impl EtcdStore {
         let initial = metadata.record(&self.keys.own_presence);
         let presence = initial.and_then(|record| decode::<Presence>(&record.value).ok());
 
-        // Only one process at a time can use a home directory, so a presence from the same place is left over
-        // from a process that has exited.
+        // No wait is needed if the presence comes from this very home directory. Only one process at a time
+        // can use the directory, so the process that wrote the presence has exited.
         if presence.is_none_or(|presence| presence.place == self.place) {
             return Ok(());
         }
 
+        // A running daemon rewrites its presence regularly, so watch for a change.
         let deadline = self.client.now() + LIVENESS_TIMEOUT;
         while self.client.now() < deadline {
             self.sleep(LIVENESS_POLL_INTERVAL);
@@ -112,8 +122,8 @@ impl EtcdStore {
             inner.cluster_id = response.cluster;
         }
 
-        // A failure isn't fatal, because the marker then still names the previous checkpoint, which remains
-        // valid.
+        // A failure isn't fatal, because the local marker then still names the previous checkpoint, which
+        // remains valid.
         if let Err(error) = self.record_checkpoint(response.revision, acknowledged) {
             tracing::warn!("{error}");
         }

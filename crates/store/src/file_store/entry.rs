@@ -6,7 +6,8 @@
 //! write: key length (4) | value length (4) | key | value
 //! ```
 //!
-//! Numbers are little-endian. Each checksum covers the entry's body and the previous checksum.
+//! Numbers are little-endian. Each checksum covers the entry's body and the previous checksum. The inverted
+//! length distinguishes a corrupt length from an entry that was cut short.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +19,11 @@ use crate::Revision;
 pub(super) const MAGIC: Checksum = *b"strongroom log 1";
 /// The value length that marks a write as a deletion.
 const DELETED: u32 = u32::MAX;
+/// The size of the two length fields at the start of an entry, or of a write.
+const LENGTH_FIELDS_SIZE: usize = 4 + 4;
+pub(super) const CHECKSUM_LEN: usize = 16;
 
-pub(super) type Checksum = [u8; 16];
+pub(super) type Checksum = [u8; CHECKSUM_LEN];
 
 /// The records that result from replaying entries.
 #[derive(Debug, Default)]
@@ -30,8 +34,8 @@ pub(super) struct Content {
     pub(super) size: usize,
 }
 
-/// The end of the last complete entry. Because checksums are chained, it identifies the whole log up to
-/// there.
+/// The end of the last complete entry. The checksums are chained, so the checksum identifies the whole log up
+/// to this offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct End {
     pub(super) offset: usize,
@@ -60,7 +64,8 @@ impl Content {
         old.is_some_and(|old| !old.is_empty())
     }
 
-    /// Applies the body of an entry. Returns `None` if the body is malformed.
+    /// Applies the body of an entry, and calls `on_replaced` with the key of each non-empty value that it
+    /// overwrites or deletes. Returns `None` if the body is malformed.
     fn apply_body(&mut self, mut body: &[u8], on_replaced: &mut impl FnMut(&[u8])) -> Option<()> {
         self.revision = Revision::from_le_bytes(take(&mut body)?);
 
@@ -107,21 +112,22 @@ impl End {
     fn after(self, body: &[u8]) -> Self {
         let hash = Sha256::new_with_prefix(self.checksum).chain_update(body).finalize();
         Self {
-            offset: self.offset + 8 + body.len() + MAGIC.len(),
-            checksum: std::array::from_fn(|at| hash[at]),
+            offset: self.offset + LENGTH_FIELDS_SIZE + body.len() + CHECKSUM_LEN,
+            checksum: std::array::from_fn(|index| hash[index]),
         }
     }
 }
 
 /// Returns whether `file` starts like [`MAGIC`], but with a higher version digit.
-pub(super) fn is_of_later_version(file: &[u8]) -> bool {
+pub(super) fn has_later_version(file: &[u8]) -> bool {
     matches!(file.strip_prefix(&MAGIC[..MAGIC.len() - 1]), Some([b'2'..=b'9', ..]))
 }
 
 /// Replays the entries of a file, and calls `on_replaced` with the key of each value that a later entry
 /// replaces.
 ///
-/// A truncated last entry is ignored, because it occurs in a copy that was made during a commit.
+/// A truncated last entry is ignored instead of rejected, because a copy of the file that was made during a
+/// commit can end that way.
 pub(super) fn decode(file: &[u8], mut on_replaced: impl FnMut(&[u8])) -> Result<(Content, End), DecodeError> {
     let mut rest = file.strip_prefix(&MAGIC).ok_or(DecodeError::WrongMagic)?;
     let mut content = Content::default();
@@ -145,7 +151,7 @@ pub(super) fn decode(file: &[u8], mut on_replaced: impl FnMut(&[u8])) -> Result<
 
 /// Returns the number of bytes that a record occupies in an entry, or 0 if the record doesn't exist.
 fn encoded_size(key: &[u8], value: Option<&[u8]>) -> usize {
-    value.map_or(0, |value| 8 + key.len() + value.len())
+    value.map_or(0, |value| LENGTH_FIELDS_SIZE + key.len() + value.len())
 }
 
 fn len_u32(bytes: &[u8]) -> u32 {

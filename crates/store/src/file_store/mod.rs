@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 use strongroom_os::files::{self, IfExists};
 
-use self::entry::{Checksum, Content, End, MAGIC};
+use self::entry::{CHECKSUM_LEN, Checksum, Content, End, MAGIC};
 use crate::write_set::{WriteSet, check_size, validate_commit};
 use crate::{Revision, Snapshot, Store, StoreError, Write};
 
@@ -18,10 +18,11 @@ use crate::{Revision, Snapshot, Store, StoreError, Write};
 const MAX_FILE_MIB: u64 = 1024;
 /// The maximum size of the file, in bytes.
 const MAX_FILE_SIZE: usize = (MAX_FILE_MIB << 20) as usize;
-/// The file is compacted when it exceeds twice the size of its records by this many bytes.
-const MAX_GARBAGE: usize = 256 * 1024;
+/// The file is compacted when it is larger than twice the size of its records plus this many bytes.
+const MAX_GARBAGE_SIZE: usize = 256 * 1024;
 
-/// A store that appends each commit to a file. It holds the tokens that test suites create in SoftHSM mode.
+/// A store that appends each commit to a file. It holds the tokens that test suites create when they use
+/// Strongroom as a replacement for SoftHSM.
 ///
 /// This store gives weaker guarantees than the other stores. A commit survives the exit of the process, but
 /// isn't flushed. An older copy of the file is accepted, because scripts restore such copies on purpose. The
@@ -38,9 +39,15 @@ struct State {
     end: End,
     /// The file's length, including a truncated last entry.
     len: usize,
-    /// The keys of the records that have changed only in memory. The value says whether the file contains a
-    /// record with that key.
-    deferred: BTreeMap<Vec<u8>, bool>,
+    /// The keys of the records that have changed only in memory, and are written with the next entry.
+    deferred: BTreeMap<Vec<u8>, Deferred>,
+}
+
+/// What is known about a record whose change hasn't been written yet.
+#[derive(Clone, Copy, Debug)]
+struct Deferred {
+    /// Whether the file contains an earlier value of the record.
+    is_in_file: bool,
 }
 
 impl FileStore {
@@ -56,7 +63,8 @@ impl FileStore {
         Self::open_with_history(path, |_| {})
     }
 
-    /// Like [`Self::open`], but calls `on_replaced` with the key of each old value that is still in the file.
+    /// Like [`Self::open`], but reports the old values that are still in the file. `on_replaced` is called
+    /// with the record's key for each value that was overwritten or deleted.
     ///
     /// # Errors
     ///
@@ -64,7 +72,7 @@ impl FileStore {
     pub fn open_with_history(path: &Path, on_replaced: impl FnMut(&[u8])) -> Result<Self, StoreError> {
         let file =
             files::read_regular(path, MAX_FILE_MIB).map_err(|error| StoreError::io("read", path, error))?;
-        if entry::is_of_later_version(&file) {
+        if entry::has_later_version(&file) {
             let error = io::Error::other("a later version has written it: upgrade Strongroom");
             return Err(StoreError::io("read", path, error));
         }
@@ -92,10 +100,10 @@ impl FileStore {
 
         for (key, value) in &write_set {
             let exists = state.content.records.contains_key(*key);
-            let is_in_file = *state.deferred.entry(key.to_vec()).or_insert(exists);
+            let deferred = *state.deferred.entry(key.to_vec()).or_insert(Deferred { is_in_file: exists });
 
             // Deleting a record that never reached the file leaves nothing to write.
-            if value.is_none() && !is_in_file {
+            if value.is_none() && !deferred.is_in_file {
                 state.deferred.remove(*key);
             }
         }
@@ -140,7 +148,7 @@ impl FileStore {
         state.deferred.clear();
         state.apply(&write_set, revision);
 
-        if state.len > 2 * state.content.size + MAX_GARBAGE
+        if state.len > 2 * state.content.size + MAX_GARBAGE_SIZE
             && let Err(error) = self.compact_locked(&mut state)
         {
             tracing::debug!("{} can't be compacted: {error}", self.path.display());
@@ -157,7 +165,8 @@ impl FileStore {
     }
 
     fn compact_locked(&self, state: &mut State) -> io::Result<()> {
-        // A killed process may have left its temporary file behind.
+        // Remove the temporary file that a killed process may have left. If that fails, `rewrite` reports
+        // that the file exists.
         let temp_path = self.path.with_extension("new");
         let _ = fs::remove_file(&temp_path);
 
@@ -185,6 +194,7 @@ impl FileStore {
         file.sync_all()?;
         drop(file);
 
+        // Don't overwrite a file that another program has put in the store's place during the rewrite.
         if !state.matches(&File::open(&self.path)?) {
             return Err(io::Error::other("it was replaced meanwhile"));
         }
@@ -199,7 +209,7 @@ impl State {
     fn matches(&self, file: &File) -> bool {
         let mut checksum = Checksum::default();
         file.metadata().is_ok_and(|found| found.len() == self.len as u64)
-            && files::read_at(file, &mut checksum, (self.end.offset - MAGIC.len()) as u64).is_ok()
+            && files::read_at(file, &mut checksum, (self.end.offset - CHECKSUM_LEN) as u64).is_ok()
             && checksum == self.end.checksum
     }
 
@@ -338,7 +348,7 @@ mod tests {
         for base in 0..100 {
             store.commit(base.into(), &put(&[base; 10_000])).unwrap();
         }
-        assert!(fs::read(&store.path).unwrap().len() < MAX_GARBAGE + 30_000);
+        assert!(fs::read(&store.path).unwrap().len() < MAX_GARBAGE_SIZE + 30_000);
         assert_eq!(FileStore::open(&store.path).unwrap().load().unwrap(), store.load().unwrap());
         assert_eq!(files::access(&store.path).unwrap().mode, access.mode);
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);

@@ -12,7 +12,8 @@ use crate::{Revision, StoreError};
 pub enum Fault {
     /// The commit returns [`StoreError::Full`]. Nothing is written, and the store stays usable.
     Full,
-    /// The commit returns [`StoreError::Io`]. The changes are lost, and the store is poisoned.
+    /// The commit returns [`StoreError::Io`], and the changes are lost. The store is *poisoned*: it rejects
+    /// all calls until [`MemoryStore::restart`].
     Lost,
     /// The commit returns [`StoreError::Io`] and the store is poisoned, but the changes are durable. Callers
     /// must expect this outcome after every I/O error.
@@ -29,9 +30,9 @@ pub(super) struct Faults {
 }
 
 impl MemoryStore {
-    /// Lets `after` more commits succeed, and makes the next commit fail with `fault`.
-    pub fn fail(&self, after: u64, fault: Fault) {
-        self.lock().faults.scheduled = Some((after, fault));
+    /// Lets `successes` more commits succeed, and makes the commit after them fail with `fault`.
+    pub fn fail(&self, successes: u64, fault: Fault) {
+        self.lock().faults.scheduled = Some((successes, fault));
     }
 
     /// Sets whether the simulated disk is full, in which case every commit fails with [`StoreError::Full`].
@@ -49,7 +50,8 @@ impl MemoryStore {
 }
 
 impl Inner {
-    /// Fails a commit if a fault is scheduled for it.
+    /// Fails a commit if a fault is scheduled for it. For [`Fault::Unacknowledged`], the commit's `write_set`
+    /// is applied anyway.
     pub(super) fn inject_fault(
         &mut self,
         write_set: &WriteSet<'_>,

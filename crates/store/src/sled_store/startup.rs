@@ -1,4 +1,8 @@
-//! Opens a store after verifying it against its commit marker, and replaces a marker that doesn't match.
+//! Opens a store after verifying it, and lets an operator accept a store that fails the verification.
+//!
+//! The *commit marker* is a file next to the store that records the last acknowledged state. Opening first
+//! reads a temporary copy of the store (a [`Trial`]), and compares its state with the marker. The real files
+//! are opened only if the two match.
 
 use std::fs::{self, File};
 use std::io::{BufReader, Read};
@@ -17,7 +21,7 @@ use crate::trial::Trial;
 use crate::{Revision, StoreError};
 
 /// An upper bound for the number of nonzero bytes in a data file that has never had a commit.
-const MAX_NONZERO_BYTES_UNUSED: usize = 1024;
+const MAX_NONZERO_BYTES_IN_NEW_FILE: usize = 1024;
 
 /// The result of [`SledStore::accept`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,15 +86,15 @@ impl SledStore {
         let acknowledged = Arc::new(AtomicU64::new(trial.state.revision));
         let inner = Inner {
             database: Some(database),
-            poisoned: false,
+            is_poisoned: false,
             data_status: files::status_of(&data)
                 .map_err(|error| StoreError::io("stat", &data_file(&dir), error))?,
             is_overwritten: false,
-            data,
+            data_handle: data,
             marker,
             state: trial.state,
             index: trial.records.index,
-            verified: Some(trial.records.records),
+            verified_records: Some(trial.records.records),
             #[cfg(test)]
             hooks: super::tests::Hooks::default(),
         };
@@ -124,13 +128,15 @@ impl SledStore {
             check_unused(&data_file(&dir))?;
         }
 
-        // The log may contain later commits after a corrupt region, and the next opening would erase them.
+        // Back up the data file first. Its log may contain later commits after a corrupt region, and sled
+        // would erase them when the store is next opened.
         let copy = back_up_data_file(&dir)?;
         CommitMarker::create(&marker_path, &state)?;
         Ok(Accepted { revision: state.revision, acknowledged, copy: Some(copy) })
     }
 
-    /// Returns how often [`Self::accept`] has changed the store in `dir`.
+    /// Returns how many times [`Self::accept`] has changed the store in `dir`. Each change has left a
+    /// numbered backup of the data file.
     pub fn times_accepted(dir: &Path) -> usize {
         (1..usize::MAX).take_while(|number| data_backup_path(dir, *number).exists()).count()
     }
@@ -168,8 +174,8 @@ fn lock_and_verify(dir: &Path) -> Result<(PathBuf, File, Trial<Content>), StoreE
     Ok((dir, lock, trial))
 }
 
-/// Opens the real database after `trial` has verified its copy. Identical bytes yield identical records, so
-/// only the state is compared again.
+/// Opens the real database after `trial` has verified its copy. The records aren't verified again, because
+/// the files are identical. Only the state is compared, in case the files have changed since the copy.
 pub(super) fn open_verified<T: Default>(dir: &Path, trial: &Trial<T>) -> Result<Database, StoreError> {
     trial.repair(dir)?;
     let database = Database::open(dir)?;
@@ -179,8 +185,8 @@ pub(super) fn open_verified<T: Default>(dir: &Path, trial: &Trial<T>) -> Result<
     Ok(database)
 }
 
-/// Checks that a data file without a readable commit really never had one. A file whose log is corrupt at the
-/// very start also opens as an empty database, but contains far more nonzero bytes.
+/// Checks that a data file that opens as an empty database has really never had a commit. A file whose log is
+/// corrupt at the very start also opens as empty, but it contains far more nonzero bytes.
 fn check_unused(data: &Path) -> Result<(), StoreError> {
     if disk::file_len(data)? == 0 {
         return Ok(());
@@ -190,15 +196,15 @@ fn check_unused(data: &Path) -> Result<(), StoreError> {
     let mut nonzero_bytes = 0;
     for byte in BufReader::new(File::open(data).map_err(read_error)?).bytes() {
         nonzero_bytes += usize::from(byte.map_err(read_error)? != 0);
-        if nonzero_bytes > MAX_NONZERO_BYTES_UNUSED {
+        if nonzero_bytes > MAX_NONZERO_BYTES_IN_NEW_FILE {
             return Err(StoreError::damaged(data, "it has content, but no readable commit"));
         }
     }
     Ok(())
 }
 
-/// Opens a second descriptor of sled's data file, and flushes the file. An earlier process may have been
-/// killed between a write and its flush.
+/// Opens a second descriptor of sled's data file. It also flushes the file, because an earlier process may
+/// have been killed between a write and its flush.
 fn open_durable(path: &Path) -> Result<File, StoreError> {
     let file = File::options()
         .read(true)

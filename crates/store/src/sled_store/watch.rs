@@ -1,5 +1,5 @@
-//! Detects that the files of an open store were removed or replaced. Writes to the open descriptors would
-//! still succeed, but the next start would open other files, and lose those writes.
+//! Detects that the files of an open store were removed, replaced or overwritten. Writes to the open
+//! descriptors would still succeed, but the next start would open different files, and lose those writes.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,7 +34,7 @@ impl SledStore {
 }
 
 impl StoreWatch {
-    /// Returns the last acknowledged revision, also after the store was closed.
+    /// Returns the last acknowledged revision. This works even after the store was closed.
     pub fn revision(&self) -> Revision {
         self.acknowledged.load(Ordering::Relaxed)
     }
@@ -62,7 +62,8 @@ impl StoreWatch {
 }
 
 impl Inner {
-    /// Checks that the next start would open the files that this store writes.
+    /// Checks that the next start would open the files that this store writes. If the data file may have been
+    /// overwritten, this reopens the database to verify its content.
     pub(super) fn check_files(&mut self, dir: &Path) -> Result<(), StoreError> {
         let path = data_file(dir);
         let found = match files::status(&path) {
@@ -71,13 +72,13 @@ impl Inner {
         };
         self.marker.check_file()?;
 
-        // `cp` overwrites a file in place, so the file keeps its identity, and only a shorter length hints at
-        // it. sled's cleaner may also have truncated the file and then appended to it, so the content must
-        // decide.
+        // A file that is overwritten in place, as by `cp`, keeps its identity. The only hint is that it has
+        // shrunk to a length to which sled wouldn't truncate it. That is no proof, because sled may have
+        // truncated the file and then appended to it. So reopen the database, which verifies the content.
         let may_be_overwritten =
             found.len < self.data_status.len && (found.len == 0 || !found.len.is_multiple_of(SEGMENT_SIZE));
         self.data_status = found;
-        if !may_be_overwritten || self.poisoned {
+        if !may_be_overwritten || self.is_poisoned {
             return Ok(());
         }
 

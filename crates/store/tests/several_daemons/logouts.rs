@@ -21,13 +21,14 @@ impl Logouts {
             let client = &clients[usize::from(daemon) - 1];
             let store = open_at(client, daemon, &[daemon], &MemoryMarker::default()).unwrap();
             store.set_applied(store.load().unwrap().revision);
-            store.heartbeat(true);
+            store.heartbeat_now();
             store
         });
         Self { clients, one, two }
     }
 
-    /// Commits the first logout, and returns whether it has waited until the second daemon doesn't answer any more.
+    /// Commits the first logout, and returns whether it has waited until the second daemon doesn't answer any
+    /// more.
     fn waits(&self, program: ProgramId, issuer: u8) -> bool {
         self.one.commit(0, &[put("logout", b"")]).unwrap();
         self.one.set_applied(1);
@@ -52,7 +53,7 @@ fn daemon_reads_missed_logout_before_admitting_client() {
     assert_eq!(logouts.two.register_remote_login(GUEST).unwrap().revision, 1);
     // If it stays silent, later commits needn't wait for it either.
     logouts.clients[0].etcd.advance_clock(Duration::from_secs(1));
-    logouts.one.heartbeat(true);
+    logouts.one.heartbeat_now();
     assert!(!logouts.one.others()[0].is_reachable);
 }
 

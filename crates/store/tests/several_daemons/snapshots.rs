@@ -45,7 +45,7 @@ fn machines() -> (Arc<MemoryEtcd>, Machine, Machine) {
 fn catch_up(store: &EtcdStore) -> u64 {
     let revision = store.load().unwrap().revision;
     store.set_applied(revision);
-    store.heartbeat(true);
+    store.heartbeat_now();
     revision
 }
 
@@ -59,7 +59,7 @@ fn change(store: &EtcdStore, count: usize) {
 
 #[track_caller]
 fn expect_stop(store: &EtcdStore, expected: &str) {
-    store.heartbeat(true);
+    store.heartbeat_now();
     let stopped = store.stopped().expect("the daemon goes on").to_string();
     assert!(stopped.contains(expected) && !store.is_current(), "{stopped}");
 }
@@ -196,7 +196,7 @@ fn outdated_read_stops_no_daemon() {
     change(&store, 1);
 
     *first.client.outdated.lock() = Some(old);
-    store.heartbeat(true);
+    store.heartbeat_now();
     assert!(matches!(EtcdStore::open(first.parts()), Err(StoreError::Etcd(_))));
     *first.client.outdated.lock() = None;
     change(&store, 1);
@@ -226,11 +226,11 @@ fn memo_without_a_checkpoint_is_compared_by_numbers() {
     let (etcd, first, second) = machines();
     let empty = etcd.snapshot();
     change(&first.start(), 2);
-    let legacy = first.marker.0.lock().map(|known| Acknowledged { start: None, ..known });
+    let legacy = first.marker.0.lock().map(|known| Acknowledged { checkpoint_id: None, ..known });
 
     *first.marker.0.lock() = legacy;
     first.start();
-    assert!(first.marker.0.lock().unwrap().start.is_some());
+    assert!(first.marker.0.lock().unwrap().checkpoint_id.is_some());
 
     *first.marker.0.lock() = legacy;
     etcd.restore(empty);
@@ -249,7 +249,7 @@ fn commit_and_its_confirmation_take_one_request_each() {
         writing.commit(base, &[put("key", b"value")]).unwrap();
         assert_eq!(commits(&reading).len(), 1);
         reading.set_applied(base + 1);
-        reading.heartbeat(false);
+        reading.heartbeat_if_scheduled();
         writing.sync(base + 1);
         assert_eq!(calls(), [1, 1]);
     }

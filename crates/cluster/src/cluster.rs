@@ -1,4 +1,7 @@
 //! The [`Cluster`] type: creating and opening a cluster, and querying its committed state.
+//!
+//! A cluster's records are encrypted under its *masking key*. The store holds that key too, encrypted under
+//! the *root key* of the daemon's home directory.
 
 use std::sync::Arc;
 
@@ -37,12 +40,12 @@ pub struct Info {
     pub name: String,
     /// The token's label.
     pub label: String,
-    /// The token's serial number, as 16 hexadecimal digits. It identifies the cluster: a restore in place
-    /// keeps the number, and only a clone gets a new one.
+    /// The token's serial number, as 16 hexadecimal digits. A cluster that is restored in place of the
+    /// original keeps the number, and any other restored cluster gets a new one.
     pub serial: String,
     /// The set of rules that the cluster enforces.
     pub profile: Profile,
-    /// The HSM type, mode and quirks that are emulated with the `cloudhsm` profile.
+    /// The HSM type, the mode and the optional behaviors that the `cloudhsm` profile emulates.
     pub cloudhsm_options: CloudHsmOptions,
     /// Whether the token is initialized, which means that it has an officer.
     pub initialized: bool,
@@ -63,40 +66,41 @@ impl Cluster {
     pub fn create(
         store: Arc<dyn Store>,
         options: &CreateOptions,
-        root: &SealingKey,
+        root_key: &SealingKey,
         clock: Arc<dyn Clock>,
         hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
-        create(&*store, options, root, clock.now(), hash_cost)?;
-        Self::open(store, root, clock, hash_cost)
+        create(&*store, options, root_key, clock.now(), hash_cost)?;
+        Self::open(store, root_key, clock, hash_cost)
     }
 
-    /// Opens the cluster in a store, verifies all of its state, and records the start.
+    /// Opens the cluster in a store, verifies all of its state, and starts this daemon's nodes. Opening also
+    /// commits a change, which counts the start and reserves object handles.
     ///
     /// # Errors
     ///
     /// Fails if the state is corrupt, was encrypted under another root key, or can't be read or written.
     pub fn open(
         store: Arc<dyn Store>,
-        root: &SealingKey,
+        root_key: &SealingKey,
         clock: Arc<dyn Clock>,
         hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
-        Self::open_with(store, &[root], clock, hash_cost)
+        Self::open_with(store, &[root_key], clock, hash_cost)
     }
 
-    /// Like [`Cluster::open`], for a cluster that is sealed under any of the root keys in `roots`.
+    /// Like [`Cluster::open`], but tries each of the `root_keys`.
     ///
     /// # Errors
     ///
     /// The same as for [`Cluster::open`].
     pub fn open_with(
         store: Arc<dyn Store>,
-        roots: &[&SealingKey],
+        root_keys: &[&SealingKey],
         clock: Arc<dyn Clock>,
         hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
-        let cluster = Self::open_with_transport(Arc::new(Direct), store, roots, clock, hash_cost)?;
+        let cluster = Self::open_with_transport(Arc::new(Direct), store, root_keys, clock, hash_cost)?;
         *cluster.follower.lock() = Follower::start(&cluster.coordinator)?;
         cluster.resume_masking_key_rotation();
         Ok(cluster)
@@ -106,14 +110,14 @@ impl Cluster {
     pub(crate) fn open_with_transport(
         transport: Arc<dyn Transport>,
         store: Arc<dyn Store>,
-        roots: &[&SealingKey],
+        root_keys: &[&SealingKey],
         clock: Arc<dyn Clock>,
         hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
-        let Loaded { open_meta, masking, sealer, content } = load(&store.load()?, roots)?;
+        let Loaded { open_meta, masking, sealer, content } = load(&store.load()?, root_keys)?;
 
-        // Clients receive the token's serial number followed by the store's. The first is present only after
-        // a restore in place (see `strongroom_model::split_serial`).
+        // Nodes report both serial numbers in one string, which clients split again with `split_serial`. The
+        // token has a number of its own only after a restore in place. Otherwise it shares the store's.
         let serial = open_meta.meta.token_serial.clone().unwrap_or_default() + &open_meta.meta.serial;
         let coordinator = Arc::new(CommitCoordinator::new(CoordinatorParts {
             open_meta,
@@ -125,12 +129,12 @@ impl Cluster {
             content,
         }));
         let daemon = coordinator.daemon_id();
-        let boot = coordinator.record_start()?;
+        let start_number = coordinator.record_start()?;
 
         let nodes = Nodes::new(serial, clock, hash_cost, masking);
         let own_nodes = coordinator.registers.read().nodes_of(daemon);
         for id in own_nodes {
-            nodes.start(&coordinator, id, boot);
+            nodes.start(&coordinator, id, start_number);
         }
         coordinator.publish_members();
         Ok(Self { coordinator, nodes, follower: Mutex::default() })
@@ -183,7 +187,8 @@ impl Cluster {
         self.user(Role::Admin, officer)?.public_key.as_deref().map(<[u8]>::to_vec)
     }
 
-    /// Returns a user's login epoch, which changes with the password, or `None` if there is no such user.
+    /// Returns a user's login epoch, or `None` if there is no such user. The epoch changes with the password,
+    /// and a new epoch invalidates the user's earlier logins.
     pub fn user_epoch(&self, role: Role, user: &UserName) -> Option<u64> {
         Some(self.user(role, user)?.epoch)
     }

@@ -1,4 +1,7 @@
 //! Validates the options of a new cluster, and writes its initial state with one commit.
+//!
+//! An *officer* manages users, and a *crypto user* owns and uses keys. With a *quorum value* of N, an
+//! officer's operation needs the approval of N officers, each of whom signs with an *approval key*.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -21,7 +24,7 @@ use crate::ClusterError;
 use crate::certificates::CertificateSource;
 use crate::commit::batch::{Batch, BatchBase, SealedBatch};
 use crate::commit::draft::Draft;
-use crate::records::keys::{BOOTS, HANDLES, MEMBERS, META, encode_machine};
+use crate::records::keys::{HANDLES, MEMBERS, META, START_COUNT, encode_machine};
 use crate::records::members::{Members, check_node_numbers};
 use crate::records::meta::Meta;
 use crate::records::registers::Machine;
@@ -48,16 +51,16 @@ pub struct CreateOptions {
     pub first_node: u16,
     /// The set of rules that the cluster enforces.
     pub profile: Profile,
-    /// The HSM type, mode and quirks that are emulated with the `cloudhsm` profile.
+    /// The HSM type, the mode and the optional behaviors that the `cloudhsm` profile emulates.
     pub cloudhsm_options: CloudHsmOptions,
     /// The password of the officer `admin`. It must be `None` if and only if `uninitialized` is set.
     pub officer_password: Option<Blob>,
     /// Additional officers, their approval keys and the quorum value.
     pub officers: Officers,
-    /// The crypto users with their passwords. The first one becomes the default user.
+    /// The crypto users with their passwords. The first one is logged in if a PIN names no user.
     pub crypto_users: Vec<(UserName, Blob)>,
-    /// Whether to create the cluster without users. `C_InitToken` or the activation then creates the first
-    /// officer.
+    /// Whether to create the cluster without users. `C_InitToken` or CloudHSM's `cluster activate` then
+    /// creates the first officer.
     pub uninitialized: bool,
     /// Whether the daemon's owner may reset passwords. `None` selects the profile's default.
     pub password_reset: Option<bool>,
@@ -72,7 +75,8 @@ pub struct Officers {
     pub others: Vec<(UserName, Blob)>,
     /// The public approval keys of officers, as SubjectPublicKeyInfo in DER.
     pub approval_keys: BTreeMap<UserName, Blob>,
-    /// The quorum value for all of the officers' services: `user`, `quorum` and `cluster`.
+    /// The quorum value for all three kinds of operations by officers: managing users, changing quorum
+    /// values, and changing the rules for client certificates.
     pub quorum: Option<u8>,
 }
 
@@ -142,16 +146,7 @@ impl CreateOptions {
         }
         check_node_numbers(&self.name, self.first_node, self.nodes)?;
 
-        let Some(officer_password) = &self.officer_password else {
-            let needs_officer = !self.uninitialized
-                || self.additional_users().next().is_some()
-                || self.officers.quorum.is_some();
-            if needs_officer {
-                let message = "a cluster with users needs a password for its officer";
-                return Err(ClusterError::Options(message.to_owned()));
-            }
-            return Ok(());
-        };
+        let Some(officer_password) = &self.officer_password else { return self.check_no_officer_needed() };
         if self.uninitialized {
             let message = "an uninitialized cluster has no users: leave out their passwords";
             return Err(ClusterError::Options(message.to_owned()));
@@ -160,6 +155,17 @@ impl CreateOptions {
         self.check_user_names()?;
         self.check_passwords(officer_password)?;
         self.officers.check_quorum()
+    }
+
+    /// Checks that the options describe a cluster without users, which needs no password for an officer.
+    fn check_no_officer_needed(&self) -> Result<(), ClusterError> {
+        let needs_officer =
+            !self.uninitialized || self.additional_users().next().is_some() || self.officers.quorum.is_some();
+        if needs_officer {
+            let message = "a cluster with users needs a password for its officer";
+            return Err(ClusterError::Options(message.to_owned()));
+        }
+        Ok(())
     }
 
     /// Checks that the users' names are valid and distinct, and that there aren't too many users.
@@ -208,12 +214,12 @@ impl CreateOptions {
         }
     }
 
-    /// Returns the change that creates the initial replicated records: the policy, the users and the TLS
-    /// identity.
+    /// Returns the change that creates the records with the policy, the users, and the TLS key and
+    /// certificates.
     fn initial_records(
         &self,
         serial: &str,
-        masking: &SealingKey,
+        masking_key: &SealingKey,
         now: u64,
         hash_cost: HashCost,
     ) -> Result<Change, ClusterError> {
@@ -239,7 +245,7 @@ impl CreateOptions {
         }
 
         if let Some(identity) =
-            self.certificates.generate_identity(serial, self.cloudhsm_options.mode, masking, now)?
+            self.certificates.generate_identity(serial, self.cloudhsm_options.mode, masking_key, now)?
         {
             let record = Record::Identity(Arc::new(identity));
             change = change.and(RecordKey::Identity, Expect::Absent, Some(record));
@@ -248,13 +254,13 @@ impl CreateOptions {
     }
 }
 
-/// Runs [`hash_passwords`] on all cores, because hashing takes most of the time of creating a cluster.
+/// Runs [`hash_passwords`] on all CPUs, because hashing is the slowest step of creating a cluster.
 fn hash_passwords_in_parallel(
     users: &[NewUser<'_>],
     cost: HashCost,
 ) -> Result<Vec<(RecordKey, User)>, ClusterError> {
-    let cores = thread::available_parallelism().map_or(1, usize::from);
-    let chunk_size = users.len().div_ceil(cores).max(1);
+    let cpu_count = thread::available_parallelism().map_or(1, usize::from);
+    let chunk_size = users.len().div_ceil(cpu_count).max(1);
 
     thread::scope(|scope| {
         let threads: Vec<_> =
@@ -301,8 +307,8 @@ fn check_node_count(nodes: u16) -> Result<(), ClusterError> {
     Ok(())
 }
 
-/// Checks a token's label. A trailing space isn't allowed, because PKCS#11 pads labels with spaces, and
-/// applications would never see it.
+/// Checks a token's label. A trailing space isn't allowed, because applications couldn't distinguish it from
+/// the spaces with which PKCS#11 pads labels.
 ///
 /// # Errors
 ///
@@ -325,7 +331,7 @@ pub(crate) fn new_serial() -> String {
 pub(crate) fn create(
     store: &dyn Store,
     options: &CreateOptions,
-    root: &SealingKey,
+    root_key: &SealingKey,
     now: u64,
     hash_cost: HashCost,
 ) -> Result<(), ClusterError> {
@@ -335,7 +341,7 @@ pub(crate) fn create(
         return Err(ClusterError::Exists);
     }
 
-    let masking = SealingKey::generate();
+    let masking_key = SealingKey::generate();
     let meta = Meta {
         name: options.name.clone(),
         serial: new_serial(),
@@ -343,36 +349,40 @@ pub(crate) fn create(
         profile: options.profile,
         nodes: (0..options.nodes).map(|number| NodeId(options.first_node + number)).collect(),
         epoch: 1,
-        masking: masking.to_bytes(),
+        masking: masking_key.to_bytes(),
         previous: Default::default(),
     };
 
-    let mut draft = Draft::from_change(options.initial_records(&meta.serial, &masking, now, hash_cost)?)?
-        .with_register(BOOTS, &0u64)?
-        .with_register(HANDLES, &1u64)?
+    let start_count: u64 = 0;
+    let first_handle: u64 = 1;
+    let records = options.initial_records(&meta.serial, &masking_key, now, hash_cost)?;
+    let mut draft = Draft::from_change(records)?
+        .with_register(START_COUNT, &start_count)?
+        .with_register(HANDLES, &first_handle)?
         .with_register(MEMBERS, &Members::initial(&meta))?;
     if let Some(shared) = store.shared() {
         draft =
             draft.with_register(&encode_machine(shared.daemon()), &Machine::local(shared, &meta.nodes))?;
     }
 
-    let batch = seal_first_batch(&draft, &meta, &masking, root)?;
+    let batch = seal_first_batch(&draft, &meta, &masking_key, root_key)?;
     store.commit(batch.base, &batch.changes)?;
     Ok(())
 }
 
-/// Encrypts a cluster's first change, which consists of `draft` and the meta record.
+/// Encrypts a cluster's first change, which consists of `draft` and the *meta record*. The meta record holds
+/// the masking key, under which all other records are encrypted.
 fn seal_first_batch(
     draft: &Draft,
     meta: &Meta,
-    masking: &SealingKey,
-    root: &SealingKey,
+    masking_key: &SealingKey,
+    root_key: &SealingKey,
 ) -> Result<SealedBatch, ClusterError> {
     let first_revision = 1;
-    let sealer = RecordSealer::new(&meta.serial, masking);
+    let sealer = RecordSealer::new(&meta.serial, masking_key);
 
-    // The meta record is sealed under the root key, so it can't be part of the draft. The fingerprint still
-    // covers it.
+    // The meta record is encrypted under the root key, so it can't be part of the draft, and is appended
+    // below. The fingerprint of all records must still include it.
     let mut fingerprint = Fingerprint::default();
     fingerprint.add(sealer.mac(META, first_revision));
 
@@ -384,9 +394,10 @@ fn seal_first_batch(
         disconnected: &[],
     };
     let mut batch = Batch::new(empty_state, fingerprint);
+    // The draft can't conflict with an empty state. If it did, the batch would stay empty, and fail to seal.
     batch.add(draft);
-
     let mut batch = batch.seal().ok_or(ClusterError::Empty)?;
-    batch.changes[0].push(Write { key: META.to_owned(), value: Some(meta.seal(root, first_revision)) });
+
+    batch.changes[0].push(Write { key: META.to_owned(), value: Some(meta.seal(root_key, first_revision)) });
     Ok(batch)
 }

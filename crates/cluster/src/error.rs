@@ -24,7 +24,7 @@ pub enum ClusterError {
     /// A backup can't be created or read. Nothing has changed.
     #[error("the backup is refused: {0}")]
     Backup(String),
-    /// A backup was encrypted under other root keys than the given ones. Nothing has changed.
+    /// A backup was encrypted under different root keys than the caller supplied. Nothing has changed.
     #[error(
         "the backup is refused: it was made with other root keys, or was changed. Copy root.key and maker.key of the home directory \
          where it was made into a directory, and add --keys FOLDER"
@@ -33,7 +33,7 @@ pub enum ClusterError {
     /// The store failed or is corrupt.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The cluster was encrypted under another root key than the given ones.
+    /// The cluster was encrypted under a root key that the caller didn't supply.
     #[error("the cluster was created under another root key: restore the root.key that belongs to it")]
     OtherRoot,
     /// A later version of Strongroom wrote the cluster.
@@ -54,8 +54,8 @@ pub enum ClusterError {
         /// A description of the corruption, which never includes the content of a record.
         what: String,
     },
-    /// The cluster and its nodes have used up all start numbers, which are part of the handles of session
-    /// objects.
+    /// The cluster and its nodes have been started too many times. Each start needs a new number, because the
+    /// handles of session objects contain that number.
     #[error(
         "cluster {cluster} and its nodes have started {starts} times, and handles of session keys must not be reused: create a new cluster"
     )]
@@ -65,8 +65,8 @@ pub enum ClusterError {
         /// The number of starts.
         starts: u64,
     },
-    /// A rotation of the masking key is incomplete: the cluster uses the new key, but still needs the
-    /// previous one.
+    /// The rotation of the masking key, which encrypts the cluster's records, was interrupted. The cluster
+    /// uses the new key, but still needs the previous one.
     #[error(
         "the former masking key of cluster {cluster} still seals some records: {error}. Nothing is lost: run \
          `strongroom cluster rotate-masking-key --cluster {cluster}` again"

@@ -1,4 +1,8 @@
 //! Adds, removes, starts, stops, disconnects and reconnects a cluster's nodes.
+//!
+//! A *node* is one emulated HSM. If the cluster's store is in etcd, several machines can each run some of the
+//! nodes. Every start of a daemon or of a single node gets a new *start number*. The handles of session
+//! objects contain this number, so that they aren't reused after a restart.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +29,7 @@ use crate::{Cluster, ClusterError};
 pub struct NodeStatus {
     /// Whether the node is running.
     pub running: bool,
-    /// Whether the node has all committed changes, apart from the changes to its stale records.
+    /// Whether the node has all committed changes, except those that `stale_records` counts.
     pub connected: bool,
     /// The last revision that the node has applied, or 0 while it is stopped.
     pub revision: Revision,
@@ -90,15 +94,20 @@ impl Nodes {
         self.control.lock()
     }
 
-    /// Starts the node `id`. `boot` is the number of this start, which must be below [`Handle::MAX_BOOTS`]
-    /// and differ from the numbers of all earlier starts.
-    pub(crate) fn start(&self, coordinator: &Arc<CommitCoordinator>, id: NodeId, boot: u64) -> Arc<Node> {
+    /// Starts the node `id`. The `start_number` must be below [`Handle::MAX_BOOTS`], and differ from the
+    /// numbers of all earlier starts of this node.
+    pub(crate) fn start(
+        &self,
+        coordinator: &Arc<CommitCoordinator>,
+        id: NodeId,
+        start_number: u64,
+    ) -> Arc<Node> {
         let is_cut = self.entries.read().get(&id).is_some_and(|entry| entry.is_cut);
 
         let node = coordinator.attach(id, is_cut, |link, replica| {
             let node = Node::new(NodeParts {
                 id,
-                boot,
+                boot: start_number,
                 cluster: coordinator.cluster_name().to_owned(),
                 serial: self.serial.clone(),
                 cluster_handle: NodeClusterHandle::new(Arc::clone(coordinator), Arc::clone(link)),
@@ -149,7 +158,7 @@ impl Cluster {
 
     /// Returns the number of the node that [`Cluster::add_node`] creates next.
     pub fn next_node(&self) -> NodeId {
-        self.coordinator.registers.read().members.next()
+        self.coordinator.registers.read().members.next_node()
     }
 
     /// Sets the function that provides the addresses of this daemon's current and future nodes. Clients learn
@@ -160,10 +169,10 @@ impl Cluster {
     /// Fails if the addresses must be stored for other machines, and that commit fails.
     pub fn set_sockets(
         &self,
-        socket: impl Fn(NodeId) -> Member + Send + Sync + 'static,
+        addresses: impl Fn(NodeId) -> Member + Send + Sync + 'static,
     ) -> Result<(), ClusterError> {
         let _control = self.nodes.lock();
-        self.coordinator.set_addresses(Box::new(socket));
+        self.coordinator.set_addresses(Box::new(addresses));
         self.store_addresses()
     }
 
@@ -180,11 +189,10 @@ impl Cluster {
         self.coordinator.change_registers(|registers| {
             let machine = with_addresses(registers.machine(daemon), &members);
 
-            // A new membership epoch makes clients fetch the addresses again.
+            // Increment the epoch of the list of nodes, so that clients fetch the new addresses.
             let members = Members { epoch: registers.members.epoch + 1, ..registers.members.clone() };
-            let draft = Draft::set_register(&keys::encode_machine(daemon), &machine)?
-                .with_register(keys::MEMBERS, &members)?;
-            Ok::<_, ClusterError>((draft, ()))
+            Draft::set_register(&keys::encode_machine(daemon), &machine)?
+                .with_register(keys::MEMBERS, &members)
         })?;
         self.coordinator.publish_members();
         Ok(())
@@ -197,7 +205,7 @@ impl Cluster {
     /// [`ClusterError::Rejected`] if this daemon has no such node.
     pub fn node_status(&self, id: NodeId) -> Result<NodeStatus, ClusterError> {
         let entries = self.nodes.entries.read();
-        let entry = entries.get(&id).ok_or_else(|| self.no_such_node(id))?;
+        let entry = entries.get(&id).ok_or_else(|| self.no_such_node_error(id))?;
 
         Ok(NodeStatus {
             running: entry.node.is_some(),
@@ -207,8 +215,8 @@ impl Cluster {
         })
     }
 
-    /// Stops a node as a crash would, so its session objects and its replica are lost. Does nothing if the
-    /// node is already stopped.
+    /// Stops a node as a crash would, so its session objects and its copy of the state are lost. Does nothing
+    /// if the node is already stopped.
     ///
     /// The node remains a member, and runs again after [`Cluster::start_node`] or when the cluster is next
     /// opened.
@@ -244,11 +252,14 @@ impl Cluster {
             )));
         }
 
-        let boot = self.coordinator.change_registers(|registers| {
-            let boot = next_boot(self.name(), registers.boots)?;
-            Ok::<_, ClusterError>((Draft::set_register(keys::BOOTS, &(boot + 1))?, boot))
+        let start_number = self.coordinator.change_registers_returning(|registers| {
+            let start_number = next_start_number(self.name(), registers.start_count)?;
+            Ok::<_, ClusterError>((
+                Draft::set_register(keys::START_COUNT, &(start_number + 1))?,
+                start_number,
+            ))
         })?;
-        Ok(self.nodes.start(&self.coordinator, id, boot))
+        Ok(self.nodes.start(&self.coordinator, id, start_number))
     }
 
     /// Disconnects a node from its cluster, so that it neither receives nor commits changes.
@@ -289,21 +300,21 @@ impl Cluster {
         let _control = self.nodes.lock();
         let daemon = self.coordinator.daemon_id();
 
-        let (id, boot) = self.coordinator.change_registers(|registers| {
+        let (id, start_number) = self.coordinator.change_registers_returning(|registers| {
             let (members, id) = registers.members.with_new_node(self.name())?;
-            let boot = next_boot(self.name(), registers.boots)?;
-            let mut draft =
-                Draft::set_register(keys::BOOTS, &(boot + 1))?.with_register(keys::MEMBERS, &members)?;
+            let start_number = next_start_number(self.name(), registers.start_count)?;
+            let mut draft = Draft::set_register(keys::START_COUNT, &(start_number + 1))?
+                .with_register(keys::MEMBERS, &members)?;
 
             if let Some(daemon) = daemon {
                 let mut machine = registers.machine(daemon);
                 machine.nodes.insert(id, self.coordinator.address_of(id));
                 draft = draft.with_register(&keys::encode_machine(daemon), &machine)?;
             }
-            Ok::<_, ClusterError>((draft, (id, boot)))
+            Ok::<_, ClusterError>((draft, (id, start_number)))
         })?;
 
-        let node = self.nodes.start(&self.coordinator, id, boot);
+        let node = self.nodes.start(&self.coordinator, id, start_number);
         self.coordinator.publish_members();
         Ok(node)
     }
@@ -319,7 +330,7 @@ impl Cluster {
 
         self.coordinator.change_registers(|registers| {
             if !registers.members.nodes.contains(&id) {
-                return Err(self.no_such_node(id));
+                return Err(self.no_such_node_error(id));
             }
             let members = registers.members.without_node(self.name(), id)?;
             let cleanup = self.coordinator.cleanup_draft(&members.nodes, QuorumTokens::Keep)?;
@@ -330,7 +341,7 @@ impl Cluster {
                 machine.nodes.remove(&id);
                 draft = draft.with_register(&keys::encode_machine(daemon), &machine)?;
             }
-            Ok((draft, ()))
+            Ok(draft)
         })?;
 
         self.drop_node(id);
@@ -363,7 +374,7 @@ impl Cluster {
         }
 
         let registers = self.coordinator.registers.read();
-        let Some((_, machine)) = registers.machine_of(id) else { return Err(self.no_such_node(id)) };
+        let Some((_, machine)) = registers.machine_of(id) else { return Err(self.no_such_node_error(id)) };
         Err(ClusterError::Rejected(format!(
             "node {} of cluster {} runs on {}: run the command there",
             id.0,
@@ -374,12 +385,12 @@ impl Cluster {
 
     fn set_cut(&self, id: NodeId, is_cut: bool) -> Result<(), ClusterError> {
         let mut entries = self.nodes.entries.write();
-        let entry = entries.get_mut(&id).ok_or_else(|| self.no_such_node(id))?;
+        let entry = entries.get_mut(&id).ok_or_else(|| self.no_such_node_error(id))?;
         entry.is_cut = is_cut;
         Ok(())
     }
 
-    fn no_such_node(&self, id: NodeId) -> ClusterError {
+    fn no_such_node_error(&self, id: NodeId) -> ClusterError {
         ClusterError::Rejected(format!("cluster {} has no node {}", self.name(), id.0))
     }
 }
@@ -393,16 +404,16 @@ fn with_addresses(mut machine: Machine, members: &[Member]) -> Machine {
     machine
 }
 
-/// Returns the number of the next start. Starts are numbered from 0, so it equals `boots`, the count of
-/// earlier starts.
-fn next_boot(cluster: &str, boots: u64) -> Result<u64, ClusterError> {
-    if boots >= Handle::MAX_BOOTS {
-        return Err(ClusterError::StartsExhausted { cluster: cluster.to_owned(), starts: boots });
+/// Returns the number of the next start, or fails if all numbers are used up. Starts are numbered from 0, so
+/// the number equals `start_count`, the count of earlier starts.
+fn next_start_number(cluster: &str, start_count: u64) -> Result<u64, ClusterError> {
+    if start_count >= Handle::MAX_BOOTS {
+        return Err(ClusterError::StartsExhausted { cluster: cluster.to_owned(), starts: start_count });
     }
-    Ok(boots)
+    Ok(start_count)
 }
 
-/// Whether a cleanup also deletes all quorum tokens.
+/// Whether a cleanup also deletes all quorum tokens, which are users' pending requests for approval.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum QuorumTokens {
     Keep,
@@ -410,39 +421,40 @@ enum QuorumTokens {
 }
 
 impl CommitCoordinator {
-    /// Commits a start of this daemon, and reserves the first block of handles. Returns the number of the
-    /// start.
+    /// Commits a start of this daemon, and returns the start number. The same commit reserves the first block
+    /// of handles, and deletes obsolete records.
     pub(crate) fn record_start(&self) -> Result<u64, ClusterError> {
         let store = self.store();
         let shared = store.shared();
 
-        let (boot, handles) = self.change_registers(|registers| {
-            let boot = next_boot(self.cluster_name(), registers.boots)?;
-            let handles = HandleAllocator::with_block(registers.handles)?;
+        let (start_number, handles) = self.change_registers_returning(|registers| {
+            let start_number = next_start_number(self.cluster_name(), registers.start_count)?;
+            let handles = HandleAllocator::with_block(registers.next_free_handle)?;
 
-            // Quorum tokens are deleted because their requesters lost their connections when the daemon
-            // exited. If other machines are running, the requesters may still be connected there.
+            // Delete the quorum tokens, because the users who requested them lost their connections when this
+            // daemon exited. Keep them if there are other daemons, to which those users may be connected.
             let is_only_daemon = shared.is_none_or(|shared| shared.others().is_empty());
             let tokens = if is_only_daemon { QuorumTokens::Delete } else { QuorumTokens::Keep };
             let mut draft = self
                 .cleanup_draft(&registers.members.nodes, tokens)?
-                .with_register(keys::BOOTS, &(boot + 1))?
+                .with_register(keys::START_COUNT, &(start_number + 1))?
                 .with_register(keys::HANDLES, &handles.end)?;
 
+            // Register this machine, or update its host name.
             if let Some(shared) = shared {
                 let machine =
                     Machine { name: shared.machine().to_owned(), ..registers.machine(shared.daemon()) };
                 draft = draft.with_register(&keys::encode_machine(shared.daemon()), &machine)?;
             }
-            Ok::<_, ClusterError>((draft, (boot, handles)))
+            Ok::<_, ClusterError>((draft, (start_number, handles)))
         })?;
 
         *self.handle_allocator.lock() = handles;
-        Ok(boot)
+        Ok(start_number)
     }
 
-    /// Returns a draft that deletes the stale records and the counts of failed logins of all nodes that
-    /// aren't in `members`.
+    /// Returns a draft that deletes what removed nodes have left behind: their outdated versions of records,
+    /// and their counts of failed logins. `members` are the remaining nodes.
     fn cleanup_draft(&self, members: &[NodeId], tokens: QuorumTokens) -> Result<Draft, ClusterError> {
         let stale_records: Vec<_> = self
             .stale_records

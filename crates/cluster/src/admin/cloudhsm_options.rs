@@ -1,4 +1,5 @@
-//! Changes the emulated HSM type of a running cluster.
+//! Changes which type of AWS CloudHSM a running cluster emulates, and which *quirks* (optional behaviors of
+//! CloudHSM) are on. These options are stored in the cluster's policy record.
 
 use std::sync::Arc;
 

@@ -20,7 +20,7 @@ impl Cluster {
         self.coordinator.commit_hook.get_or_init(|| Box::new(hook));
     }
 
-    /// Returns the keys that seal tickets and the objects' key material.
+    /// Returns the keys that encrypt the objects' key material and the clients' login tickets.
     pub fn masking_keys(&self) -> Arc<MaskingKeys> {
         Arc::clone(&self.coordinator.masking)
     }
@@ -40,7 +40,7 @@ impl Cluster {
     ///
     /// Fails if the commit fails.
     pub fn set_next_handle(&self, first: u64) -> Result<(), Error> {
-        self.coordinator.change_registers(|_| Ok::<_, Error>((Draft::set_register(HANDLES, &first)?, ())))?;
+        self.coordinator.change_registers(|_| Draft::set_register(HANDLES, &first))?;
         self.coordinator.discard_reserved_handles();
         Ok(())
     }

@@ -21,14 +21,16 @@ impl Cluster {
         password: &[u8],
         deregister_mfa: bool,
     ) -> Result<(), ClusterError> {
-        self.read(|state| state.check_password(password)).map_err(rejection)?;
+        self.read(|state| state.check_password(password)).map_err(rejected_error)?;
         let credentials = User::with_password(password, self.nodes.hash_cost)?;
         self.reset_credentials(role, name, &credentials, deregister_mfa)
     }
 
-    /// Ensures that the user of one of the daemon's own services has `password`, and is never locked out. The
-    /// password must therefore be impossible to guess. Returns whether the user had a different password
-    /// before.
+    /// Sets the password of a user that one of the daemon's own services logs in as. Returns whether the
+    /// password has changed.
+    ///
+    /// Failed logins never lock this user out, so the password must be impossible to guess. Any second factor
+    /// is removed.
     ///
     /// # Errors
     ///
@@ -45,16 +47,19 @@ impl Cluster {
                 if user.never_locks && !user.mfa {
                     return Ok(false);
                 }
-                // Keep the login epoch, because the service may be logged in on other machines.
+                // Keep the existing record, because a new one would have a new login epoch. That would
+                // invalidate the service's logins on other machines.
                 ((*user).clone(), false)
             }
             _ => (User::with_password(password, cost)?, true),
         };
 
-        self.reset_credentials(role, name, &User { never_locks: true, ..user }, true)?;
+        let deregister_mfa = true;
+        self.reset_credentials(role, name, &User { never_locks: true, ..user }, deregister_mfa)?;
         Ok(is_new_password)
     }
 
+    /// Commits the password hash, login epoch and lockout setting in `credentials` for an existing user.
     fn reset_credentials(
         &self,
         role: Role,
@@ -64,11 +69,11 @@ impl Cluster {
     ) -> Result<(), ClusterError> {
         self.coordinator.commit_with_retries(|| {
             self.read(|state| state.password_reset(self.name(), role, name, credentials, deregister_mfa))
-                .map_err(rejection)
+                .map_err(rejected_error)
         })
     }
 }
 
-fn rejection(error: Error) -> ClusterError {
+fn rejected_error(error: Error) -> ClusterError {
     ClusterError::Rejected(error.message)
 }

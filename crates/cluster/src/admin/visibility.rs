@@ -6,7 +6,8 @@ use crate::records::members::Members;
 use crate::{Cluster, ClusterError};
 
 impl Cluster {
-    /// Returns whether the cluster has no PKCS#11 slot, so that only `strongroom` commands can reach it.
+    /// Returns whether the cluster is hidden. A hidden cluster has no PKCS#11 slot, so applications can't
+    /// find it, but `strongroom` commands can still use it.
     pub fn is_hidden(&self) -> bool {
         self.coordinator.registers.read().members.is_hidden
     }
@@ -23,7 +24,7 @@ impl Cluster {
 
         self.coordinator.change_registers(|registers| {
             let members = Members { is_hidden, ..registers.members.clone() };
-            Ok((Draft::set_register(MEMBERS, &members)?, ()))
+            Ok(Draft::set_register(MEMBERS, &members)?)
         })
     }
 }

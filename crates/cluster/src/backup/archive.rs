@@ -1,5 +1,17 @@
-//! A backup archive that has been decrypted and verified. Only a table of contents stays in memory: records
-//! are read from the source again when they are needed.
+//! A backup archive that has been decrypted and verified.
+//!
+//! An archive's content is a stream of *items* ([`ArchiveItem`]), which is encrypted in *chunks* of whole
+//! items. The stream is divided into *parts*, each of which starts a new chunk:
+//!
+//! | part | first item | further items |
+//! |---|---|---|
+//! | a cluster | `Cluster` | a `ClusterRecord` for each user, object and so on |
+//! | an emulated AWS API | `Api` | an `ApiRecord` for each key-value pair in the API's store |
+//! | a *nested backup*, which is another archive embedded in this one | `Nested` | `NestedBytes` |
+//! | everything else in the home directory, always last | `Installation` | none |
+//!
+//! Only a table of contents with the position of each part stays in memory. Records are read from the source
+//! again when they are needed.
 
 use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Write};
@@ -10,7 +22,7 @@ use strongroom_model::{CloudHsmOptions, Profile, Role, UserName};
 use strongroom_node::state::{Record, RecordKey};
 
 use super::chunks::{ChunkReader, Position, Source, starts_part};
-use super::consistency::{check_archive, inconsistency_error};
+use super::consistency::{Inconsistency, check_archive};
 use super::envelope::modified_error;
 use super::{ArchiveWriter, Header, Lineage, Summary};
 use crate::ClusterError;
@@ -24,12 +36,12 @@ pub struct Archive {
     pub format: u32,
     /// The clusters in the archive. Formats 1 and 2 have exactly one.
     pub clusters: Vec<ArchivedCluster>,
-    /// The rest of the installation, without the APIs' records and the nested backups. It is empty in formats
-    /// 1 and 2.
+    /// The configuration files, CAs and root keys. Its lists of API records and nested backups are empty,
+    /// because those have parts of their own. Formats 1 and 2 contain none of this.
     pub installation: v2::Installation,
-    /// The name of each AWS API, and the position of its records.
+    /// The name of each AWS API, and the position of its part.
     pub(super) apis: Vec<(String, Position)>,
-    /// The entry of each nested backup, and the position of its bytes.
+    /// The description of each nested backup (see [`Self::nested_entries`]), and the position of its part.
     nested: Vec<(Vec<u8>, Position)>,
     chunks: ChunkReader<Box<dyn Source>>,
 }
@@ -38,7 +50,7 @@ pub struct Archive {
 pub struct ArchivedCluster {
     /// The cluster's name and nodes. Both are empty in formats 1 and 2.
     pub layout: v2::ClusterLayout,
-    /// The number of the cluster's users and objects.
+    /// How many users and how many objects the cluster has.
     pub summary: Summary,
     /// The cluster's certificate as PEM, if it had one.
     pub certificate: Option<String>,
@@ -50,13 +62,13 @@ pub struct ArchivedCluster {
     pub bytes: u64,
     /// The hash of each user's password.
     pub password_hashes: BTreeMap<(Role, UserName), String>,
-    /// The cluster's state apart from its records.
-    pub(super) head: v2::Backup,
+    /// The cluster's serial number, profile, masking key and counters. Its list of records is empty.
+    pub(super) metadata: v2::Backup,
     /// The position of the cluster's part of the archive.
     start: Position,
 }
 
-/// The kind of part that the verification of an archive is currently in.
+/// The kind of part that [`Archive::scan_items`] is currently reading.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PartKind {
     /// No part has started yet.
@@ -89,7 +101,7 @@ impl Archive {
         Ok(archive)
     }
 
-    /// Returns the cluster that had the name `name` when it was backed up.
+    /// Returns the cluster that was called `name` when it was backed up.
     pub fn cluster(&self, name: &str) -> Option<&ArchivedCluster> {
         self.clusters.iter().find(|cluster| cluster.layout.name == name)
     }
@@ -109,7 +121,8 @@ impl Archive {
         })
     }
 
-    /// Returns the entry that each nested backup has in the list of backups.
+    /// Returns the description of each nested backup: the JSON entry with which the daemon listed that backup
+    /// among its own. This crate doesn't interpret the entries.
     pub fn nested_entries(&self) -> Vec<Vec<u8>> {
         self.nested.iter().map(|(entry, _)| entry.clone()).collect()
     }
@@ -138,8 +151,8 @@ impl Archive {
     ///
     /// The same as for [`Self::copy_nested`].
     pub fn copy_cluster(&mut self, index: usize, writer: &mut ArchiveWriter<impl Write>) -> io::Result<()> {
-        let ArchivedCluster { layout, head, start, .. } = &self.clusters[index];
-        writer.chunks.add(&ArchiveItem::Cluster(layout.clone(), head.clone()))?;
+        let ArchivedCluster { layout, metadata, start, .. } = &self.clusters[index];
+        writer.chunks.add(&ArchiveItem::Cluster(layout.clone(), metadata.clone()))?;
 
         for item in self.chunks.read_part(*start) {
             writer.chunks.add(&item.map_err(io::Error::other)?)?;
@@ -170,7 +183,11 @@ impl Archive {
 
             for (index, item) in items.into_iter().enumerate() {
                 if !starts_part(&item) {
-                    self.check_record(part, item, &mut keys_in_part)?;
+                    if let Some(key) = self.scan_record(part, item)?
+                        && !keys_in_part.insert(key)
+                    {
+                        return Err(duplicate_record_error(part));
+                    }
                     continue;
                 }
 
@@ -178,6 +195,8 @@ impl Archive {
                 if index != 0 || part == PartKind::Installation {
                     return Err(out_of_order_error());
                 }
+
+                // The previous part ends here, so its size is now known.
                 if part == PartKind::Cluster
                     && let Some(cluster) = self.clusters.last_mut()
                 {
@@ -198,8 +217,8 @@ impl Archive {
     /// Adds the part that `item` starts to the table of contents, and returns the part's kind.
     fn start_part(&mut self, item: ArchiveItem, start: Position) -> PartKind {
         match item {
-            ArchiveItem::Cluster(layout, head) => {
-                self.clusters.push(ArchivedCluster::new(layout, head, start));
+            ArchiveItem::Cluster(layout, metadata) => {
+                self.clusters.push(ArchivedCluster::new(layout, metadata, start));
                 PartKind::Cluster
             }
             ArchiveItem::Api(name) => {
@@ -214,42 +233,33 @@ impl Archive {
                 self.installation = installation;
                 PartKind::Installation
             }
+            // The caller has ruled out these items, which don't start a part.
             ArchiveItem::ClusterRecord(_) | ArchiveItem::ApiRecord(_) | ArchiveItem::NestedBytes(_) => {
                 PartKind::None
             }
         }
     }
 
-    /// Checks that `item` belongs in the current `part`, and that its key isn't among the part's earlier
-    /// `keys`.
-    fn check_record(
-        &mut self,
-        part: PartKind,
-        item: ArchiveItem,
-        keys: &mut HashSet<Vec<u8>>,
-    ) -> Result<(), ClusterError> {
-        let (key, duplicate_description) = match (part, item) {
+    /// Checks that `item` belongs in the current `part`, and adds a cluster's record to that cluster's
+    /// description. Returns the record's key, or `None` for the bytes of a nested backup.
+    fn scan_record(&mut self, part: PartKind, item: ArchiveItem) -> Result<Option<Vec<u8>>, ClusterError> {
+        match (part, item) {
             (PartKind::Cluster, ArchiveItem::ClusterRecord(stored)) => {
                 let cluster = self.clusters.last_mut().ok_or_else(out_of_order_error)?;
                 let (key, record) = decode_record(stored)?;
                 cluster.summarize(&key, &record);
-                (keys::encode(&key), "one record of a cluster twice")
+                Ok(Some(keys::encode(&key)))
             }
-            (PartKind::Api, ArchiveItem::ApiRecord(record)) => (record.key, "one record of an API twice"),
-            (PartKind::Nested, ArchiveItem::NestedBytes(_)) => return Ok(()),
-            _ => return Err(out_of_order_error()),
-        };
-
-        if !keys.insert(key) {
-            return Err(inconsistency_error(duplicate_description));
+            (PartKind::Api, ArchiveItem::ApiRecord(record)) => Ok(Some(record.key)),
+            (PartKind::Nested, ArchiveItem::NestedBytes(_)) => Ok(None),
+            _ => Err(out_of_order_error()),
         }
-        Ok(())
     }
 }
 
 impl ArchivedCluster {
     /// Creates the description of a cluster whose records haven't been read yet.
-    fn new(layout: v2::ClusterLayout, head: v2::Backup, start: Position) -> Self {
+    fn new(layout: v2::ClusterLayout, metadata: v2::Backup, start: Position) -> Self {
         Self {
             layout,
             summary: Summary::default(),
@@ -258,14 +268,14 @@ impl ArchivedCluster {
             cloudhsm_options: None,
             bytes: 0,
             password_hashes: BTreeMap::new(),
-            head,
+            metadata,
             start,
         }
     }
 
     /// Returns the identity of the cluster that was backed up, independent of its name.
     pub fn lineage(&self) -> Lineage {
-        Lineage::new(&self.head.serial, &self.head.masking)
+        Lineage::new(&self.metadata.serial, &self.metadata.masking)
     }
 
     /// Updates this description with the information in one of the cluster's records.
@@ -303,6 +313,13 @@ fn decode_record(stored: v2::BackupRecord) -> Result<(RecordKey, Record), Cluste
     Ok((key, record))
 }
 
+fn duplicate_record_error(part: PartKind) -> ClusterError {
+    match part {
+        PartKind::Cluster => Inconsistency::DuplicateClusterRecord.into(),
+        _ => Inconsistency::DuplicateApiRecord.into(),
+    }
+}
+
 fn out_of_order_error() -> ClusterError {
-    inconsistency_error("its parts out of order")
+    Inconsistency::PartsOutOfOrder.into()
 }

@@ -1,13 +1,15 @@
-//! The content of an archive since format 5: a sequence of chunks that are encrypted separately.
+//! The content of a backup archive since format 5: a sequence of chunks that are encrypted separately.
 //!
 //! ```text
-//! chunk: length (4) | encrypted items
+//! chunk: length (4, little-endian) | encrypted items
 //! ```
+//!
+//! An *item* ([`ArchiveItem`]) never spans two chunks. A *part* is a run of items that belong together, such
+//! as a cluster and its records.
 //!
 //! A chunk's associated data consists of the archive's unencrypted prefix, the chunk's number, and a flag for
 //! the last chunk. So no chunk can be moved, dropped or added without detection. This is the STREAM
-//! construction (Hoang,
-//! Reyhanitabar, Rogaway and Vizár, <https://eprint.iacr.org/2015/189>).
+//! construction (Hoang, Reyhanitabar, Rogaway and Vizár, <https://eprint.iacr.org/2015/189>).
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
@@ -21,15 +23,17 @@ use crate::ClusterError;
 
 /// A chunk is closed once its items have reached this size, in bytes.
 pub(super) const TARGET_CHUNK_SIZE: usize = 256 * 1024;
-/// The maximum size of a chunk, in bytes. Only the item with the installation's files can approach it.
+/// The maximum size of a chunk, in bytes. Only the item with the home directory's files can approach it.
 const MAX_CHUNK_SIZE: usize = 64 * 1024 * 1024;
+/// The size of the length field that precedes each chunk, in bytes.
+const LENGTH_FIELD_SIZE: usize = 4;
 
 /// The input from which an archive is read. The trait exists so that the input can be a trait object.
 pub(super) trait Source: Read + Seek {}
 
 impl<T: Read + Seek> Source for T {}
 
-/// What is needed to encrypt or decrypt the chunks of one archive.
+/// The key and the authenticated prefix with which the chunks of one archive are encrypted.
 pub(super) struct ChunkCipher {
     /// The archive's own key.
     pub(super) key: SealingKey,
@@ -78,7 +82,7 @@ impl Position {
     /// Returns the position of the next chunk, if the chunk at this position has `sealed_len` encrypted
     /// bytes.
     const fn after(self, sealed_len: usize) -> Self {
-        Self { offset: self.offset + 4 + sealed_len as u64, number: self.number + 1 }
+        Self { offset: self.offset + LENGTH_FIELD_SIZE as u64 + sealed_len as u64, number: self.number + 1 }
     }
 }
 
@@ -93,7 +97,8 @@ impl<W: Write> ChunkWriter<W> {
     /// part.
     pub(super) fn add(&mut self, item: &ArchiveItem) -> io::Result<()> {
         if self.items.len() >= TARGET_CHUNK_SIZE || (starts_part(item) && !self.items.is_empty()) {
-            self.write_chunk(false)?;
+            let is_last = false;
+            self.write_chunk(is_last)?;
         }
         self.items.extend(&strongroom_formats::write(item));
         Ok(())
@@ -101,7 +106,8 @@ impl<W: Write> ChunkWriter<W> {
 
     /// Writes the remaining items as the last chunk.
     pub(super) fn finish(mut self) -> io::Result<()> {
-        self.write_chunk(true)
+        let is_last = true;
+        self.write_chunk(is_last)
     }
 
     fn write_chunk(&mut self, is_last: bool) -> io::Result<()> {
@@ -125,7 +131,7 @@ impl<R: Read + Seek> ChunkReader<R> {
     /// Decrypts the chunk at `position`. Also returns the position of the next chunk, or `None` after the
     /// last chunk.
     pub(super) fn decrypt(&mut self, position: Position) -> Result<(Blob, Option<Position>), ClusterError> {
-        let mut len = [0; 4];
+        let mut len = [0; LENGTH_FIELD_SIZE];
         self.source.seek(SeekFrom::Start(position.offset)).map_err(read_error)?;
         self.source.read_exact(&mut len).map_err(read_error)?;
 
@@ -155,7 +161,7 @@ impl<R: Read + Seek> ChunkReader<R> {
     }
 
     /// Returns the items of the part at `start`, without the item that starts the part. The iterator reads
-    /// one chunk at a time, and ends after an error.
+    /// one chunk at a time. It ends where the next part starts, or after an error.
     pub(super) fn read_part(
         &mut self,
         start: Position,

@@ -11,16 +11,56 @@ use strongroom_model::{Role, UserName};
 use super::{Archive, ArchivedCluster};
 use crate::ClusterError;
 
+/// The number of hexadecimal digits in a cluster's serial number.
+const SERIAL_LEN: usize = 16;
+
+/// A defect in an archive's content. The conversion to [`ClusterError`] inserts each text after "it has".
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(super) enum Inconsistency {
+    #[error("its parts out of order")]
+    PartsOutOfOrder,
+    #[error("two clusters with one name")]
+    DuplicateCluster,
+    #[error("one record of a cluster twice")]
+    DuplicateClusterRecord,
+    #[error("an invalid serial number")]
+    InvalidSerial,
+    #[error("an invalid user name")]
+    InvalidUserName,
+    #[error("the failed logins of one user twice")]
+    DuplicateFailureCount,
+    #[error("two nodes with one number")]
+    DuplicateNode,
+    #[error("a node with a number that counts as unused")]
+    UnassignedNodeNumber,
+    #[error("records of other APIs than it lists")]
+    ApiListMismatch,
+    #[error("the records of one API twice")]
+    DuplicateApi,
+    #[error("one record of an API twice")]
+    DuplicateApiRecord,
+    #[error("two CAs with one name")]
+    DuplicateAuthority,
+    #[error("two files with one name")]
+    DuplicateFile,
+}
+
+impl From<Inconsistency> for ClusterError {
+    fn from(what: Inconsistency) -> Self {
+        Self::Backup(format!("it has {what}, which Strongroom never writes: use another backup"))
+    }
+}
+
 /// Fails with the first inconsistency in `archive` that would prevent a restore.
-pub(super) fn check_archive(archive: &Archive) -> Result<(), ClusterError> {
+pub(super) fn check_archive(archive: &Archive) -> Result<(), Inconsistency> {
     if has_duplicates(archive.clusters.iter().map(|cluster| &cluster.layout.name)) {
-        return Err(inconsistency_error("two clusters with one name"));
+        return Err(Inconsistency::DuplicateCluster);
     }
 
     let apis_with_records = archive.apis.iter().map(|(name, _)| name);
     let listed_apis = archive.installation.apis.iter().map(|api| &api.name);
     if !apis_with_records.eq(listed_apis) {
-        return Err(inconsistency_error("records of other APIs than it lists"));
+        return Err(Inconsistency::ApiListMismatch);
     }
 
     for cluster in &archive.clusters {
@@ -29,48 +69,45 @@ pub(super) fn check_archive(archive: &Archive) -> Result<(), ClusterError> {
     check_installation(&archive.installation)
 }
 
-/// Returns the error for an archive that contains `what`.
-pub(super) fn inconsistency_error(what: &str) -> ClusterError {
-    ClusterError::Backup(format!("it has {what}, which Strongroom never writes: use another backup"))
-}
-
-fn check_cluster(ArchivedCluster { layout, head, .. }: &ArchivedCluster) -> Result<(), ClusterError> {
-    // A restore in place passes the serial number on to clients, and messages include it.
-    if head.serial.len() != 16 || !head.serial.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        return Err(inconsistency_error("an invalid serial number"));
+fn check_cluster(ArchivedCluster { layout, metadata, .. }: &ArchivedCluster) -> Result<(), Inconsistency> {
+    // The serial number must not be arbitrary text, because it appears in messages, and a restored cluster
+    // may report it to clients.
+    if metadata.serial.len() != SERIAL_LEN || !metadata.serial.bytes().all(|digit| digit.is_ascii_hexdigit())
+    {
+        return Err(Inconsistency::InvalidSerial);
     }
 
-    if head.failures.iter().any(|failures| failures.user.parse::<UserName>().is_err()) {
-        return Err(inconsistency_error("an invalid user name"));
+    if metadata.failures.iter().any(|failures| failures.user.parse::<UserName>().is_err()) {
+        return Err(Inconsistency::InvalidUserName);
     }
-    if has_duplicates(head.failures.iter().map(|failures| (Role::from(failures.role), &failures.user))) {
-        return Err(inconsistency_error("the failed logins of one user twice"));
+    if has_duplicates(metadata.failures.iter().map(|failures| (Role::from(failures.role), &failures.user))) {
+        return Err(Inconsistency::DuplicateFailureCount);
     }
 
     check_layout(layout)
 }
 
-fn check_layout(ClusterLayout { nodes, next_node, .. }: &ClusterLayout) -> Result<(), ClusterError> {
+fn check_layout(ClusterLayout { nodes, next_node, .. }: &ClusterLayout) -> Result<(), Inconsistency> {
     if has_duplicates(nodes.iter().map(|(node, _)| node)) {
-        return Err(inconsistency_error("two nodes with one number"));
+        return Err(Inconsistency::DuplicateNode);
     }
     if nodes.iter().any(|(node, _)| node >= next_node) {
-        return Err(inconsistency_error("a node with a number that counts as unused"));
+        return Err(Inconsistency::UnassignedNodeNumber);
     }
     Ok(())
 }
 
 fn check_installation(
     Installation { apis, authorities, files, .. }: &Installation,
-) -> Result<(), ClusterError> {
+) -> Result<(), Inconsistency> {
     if has_duplicates(apis.iter().map(|api| &api.name)) {
-        return Err(inconsistency_error("the records of one API twice"));
+        return Err(Inconsistency::DuplicateApi);
     }
     if has_duplicates(authorities.iter().map(|authority| &authority.name)) {
-        return Err(inconsistency_error("two CAs with one name"));
+        return Err(Inconsistency::DuplicateAuthority);
     }
     if has_duplicates(files.iter().map(|file| &file.name)) {
-        return Err(inconsistency_error("two files with one name"));
+        return Err(Inconsistency::DuplicateFile);
     }
     Ok(())
 }

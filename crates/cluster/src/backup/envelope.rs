@@ -5,18 +5,20 @@
 //!     | wrapped key (40) | encrypted content
 //! ```
 //!
-//! The first three fields are the same in every format, so that an older version of Strongroom can say which
-//! version is needed. Only format 1 doesn't have the third field. Numbers are little-endian.
+//! The first three fields are the same in every format, so that an older version of Strongroom can report
+//! which version is needed. The exception is format 1, which has no third field. Numbers are little-endian.
 //!
-//! The wrapped key is the archive's own AES-256 key, wrapped with the persistent key (NIST SP 800-38F, KW).
-//! The archive's key encrypts the content with XAES-256-GCM: in chunks since format 5, and in one piece
-//! before that. All fields before the content form the *prefix*, which is authenticated as associated data.
+//! Each archive has its own random AES-256 key, which encrypts the content with XAES-256-GCM: in chunks since
+//! format 5, and in one piece before that. The archive stores this key wrapped (NIST SP 800-38F, KW) under a
+//! key that is derived from the home directory's two *root keys*, `maker.key` and `root.key`.
+//!
+//! All fields before the content form the *prefix*, which is authenticated as associated data.
 
 use std::io::{self, Cursor, ErrorKind, Read, Seek, SeekFrom};
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_crypto::{Key, SecretKey, mac, random};
-use strongroom_formats::{HOME, READABLE_SINCE, read, records_in, v2};
+use strongroom_formats::{HOME, READABLE_SINCE, read, record_format_of_backup, v2};
 use strongroom_model::{Blob, Hash, KeyType, Mechanism, MechanismType};
 
 use super::chunks::{ChunkCipher, ChunkReader, Source};
@@ -35,18 +37,20 @@ const VERSION_LEN: usize = 16;
 const MAX_HEADER_LEN: usize = 1024;
 /// An upper bound for the length of the prefix, in bytes.
 const MAX_PREFIX_LEN: usize = 2 * MAX_HEADER_LEN;
+/// The length of an archive's own key, in bytes.
 const KEY_LEN: usize = 32;
+/// Key wrapping adds an integrity check value of 8 bytes.
 const WRAPPED_KEY_LEN: usize = KEY_LEN + 8;
 const ROOTS_ID_LEN: usize = 16;
 
-/// The keys that are derived from an installation's two root keys for backups. Reading a backup requires both
+/// The wrapping key and the IDs that backups derive from a pair of root keys. Reading a backup requires both
 /// root keys.
 pub struct BackupRoots {
     /// The key that wraps each archive's own key.
-    persistent: Key,
+    wrapping_key: Key,
     /// Identifies the pair of root keys without revealing them.
     id: [u8; ROOTS_ID_LEN],
-    /// The IDs of the manufacturer's root key and of the service's root key.
+    /// The IDs of `maker.key` and of `root.key`, in that order.
     key_ids: [u32; 2],
 }
 
@@ -67,20 +71,21 @@ pub struct Header {
     pub id: String,
     /// The time of the backup, in seconds since 1970.
     pub created: u64,
-    /// The serial number of the cluster that was backed up.
+    /// The serial number of the backup's primary cluster, or an empty string if the backup has none.
     pub serial: String,
 }
 
 impl BackupRoots {
-    /// Derives the backup keys from the manufacturer's and the service's root key, which have 32 bytes each.
-    pub fn new(maker: &Blob, service: &Blob) -> Self {
-        let both: Blob = [maker.as_slice(), service.as_slice()].concat().into();
-        let persistent = SecretKey { key_type: KeyType::Aes, value: derive(&both, b"persistent backup key") };
+    /// Derives the wrapping key and the IDs from the contents of `maker.key` and `root.key`, which are 32
+    /// bytes each.
+    pub fn new(maker_key: &Blob, root_key: &Blob) -> Self {
+        let both: Blob = [maker_key.as_slice(), root_key.as_slice()].concat().into();
+        let secret = SecretKey { key_type: KeyType::Aes, value: derive(&both, b"persistent backup key") };
 
         let mut id = [0; ROOTS_ID_LEN];
         id.copy_from_slice(&derive(&both, b"roots id")[..ROOTS_ID_LEN]);
 
-        Self { persistent: Key::Secret(persistent), id, key_ids: [key_id(maker), key_id(service)] }
+        Self { wrapping_key: Key::Secret(secret), id, key_ids: [key_id(maker_key), key_id(root_key)] }
     }
 
     /// Generates the key for a new archive, and encodes the archive's prefix.
@@ -92,8 +97,9 @@ impl BackupRoots {
         let header = strongroom_formats::write(&header);
 
         let key = random::blob(KEY_LEN);
-        let wrapped_key = strongroom_crypto::wrap(&self.persistent, &key_wrap(), &key)?;
+        let wrapped_key = strongroom_crypto::wrap(&self.wrapping_key, &key_wrap_mechanism(), &key)?;
 
+        // The format field holds only the two low bytes of this number.
         let format = HOME.to_le_bytes();
         let mut version = [0; VERSION_LEN];
         version[..READABLE_SINCE.len()].copy_from_slice(READABLE_SINCE.as_bytes());
@@ -117,11 +123,11 @@ impl<R: Read + Seek> SealedArchive<R> {
             return Err(ClusterError::Backup(format!("it has {len} bytes, and is larger than any backup")));
         }
 
-        let mut start = Vec::new();
+        let mut first_bytes = Vec::new();
         source.rewind().map_err(read_error)?;
-        source.by_ref().take(MAX_PREFIX_LEN as u64).read_to_end(&mut start).map_err(read_error)?;
+        source.by_ref().take(MAX_PREFIX_LEN as u64).read_to_end(&mut first_bytes).map_err(read_error)?;
 
-        let (format, rest) = parse_format(&start)?;
+        let (format, rest) = parse_format(&first_bytes)?;
         let (header_len, rest) = rest.split_first_chunk::<4>().ok_or_else(truncated_error)?;
         let header_len = u32::from_le_bytes(*header_len) as usize;
         if header_len > MAX_HEADER_LEN {
@@ -130,9 +136,9 @@ impl<R: Read + Seek> SealedArchive<R> {
 
         let (header, rest) = rest.split_at_checked(header_len).ok_or_else(truncated_error)?;
         let content = rest.get(WRAPPED_KEY_LEN..).ok_or_else(truncated_error)?;
-        let header = read(records_in(format), header).map_err(|_| modified_error())?;
+        let header = read(record_format_of_backup(format), header).map_err(|_| modified_error())?;
 
-        let prefix = start[..start.len() - content.len()].to_vec();
+        let prefix = first_bytes[..first_bytes.len() - content.len()].to_vec();
         Ok(Self { source, len, format, header, prefix })
     }
 
@@ -141,11 +147,11 @@ impl<R: Read + Seek> SealedArchive<R> {
         self.header.roots == roots.id
     }
 
-    /// Returns whether the manufacturer's key and the service's key in `roots` each match the header. Returns
+    /// Returns whether `maker.key` and `root.key`, in that order, each match their ID in the header. Returns
     /// `None` for formats 1 and 2, whose headers don't identify the individual keys.
     pub fn matching_keys(&self, roots: &BackupRoots) -> Option<[bool; 2]> {
-        let [maker, service] = self.header.key_ids?;
-        Some([maker == roots.key_ids[0], service == roots.key_ids[1]])
+        let [maker_id, root_id] = self.header.key_ids?;
+        Some([maker_id == roots.key_ids[0], root_id == roots.key_ids[1]])
     }
 
     /// Authenticates every byte of the archive, without decoding the content.
@@ -181,6 +187,7 @@ impl<R: Read + Seek> SealedArchive<R> {
         let header = Header { id, created, serial };
         let format = self.format;
 
+        // An old archive is converted in memory to the current format, so that one reader serves all formats.
         let chunks = if format < FIRST_CHUNKED_FORMAT {
             let converted = legacy::convert(format, self.decrypt_unchunked(roots)?, roots, header.clone())?;
             SealedArchive::parse(Cursor::new(converted))?.into_chunks(roots)?
@@ -218,7 +225,7 @@ impl<R: Read + Seek> SealedArchive<R> {
         }
 
         let wrapped_key = &self.prefix[self.prefix.len() - WRAPPED_KEY_LEN..];
-        let key = strongroom_crypto::unwrap(&roots.persistent, &key_wrap(), wrapped_key)
+        let key = strongroom_crypto::unwrap(&roots.wrapping_key, &key_wrap_mechanism(), wrapped_key)
             .map_err(|_| modified_error())?;
         Ok(ChunkCipher { key: SealingKey::from_bytes(key)?, prefix: self.prefix.clone() })
     }
@@ -238,6 +245,8 @@ fn parse_format(bytes: &[u8]) -> Result<(u32, &[u8]), ClusterError> {
             "it has format 0, which no version writes: use another copy".to_owned(),
         ));
     }
+
+    // Format 1 has no version field.
     if format == 1 {
         return Ok((format, rest));
     }
@@ -257,13 +266,13 @@ fn derive(key: &[u8], label: &[u8]) -> Blob {
     Blob::from(mac::hmac(Hash::Sha256, key, &[&counter, label, &[0], b"strongroom backup", &output_bits]))
 }
 
-/// Returns a short ID of one root key, with which an error can say which of the two keys is wrong.
+/// Returns a short ID of one root key, so that an error message can name the key that is wrong.
 fn key_id(key: &[u8]) -> u32 {
     let mac = mac::hmac(Hash::Sha256, key, &[b"strongroom backup key id"]);
     u32::from_le_bytes([mac[0], mac[1], mac[2], mac[3]])
 }
 
-fn key_wrap() -> Mechanism {
+fn key_wrap_mechanism() -> Mechanism {
     Mechanism::plain(MechanismType::AES_KEY_WRAP)
 }
 
@@ -292,7 +301,8 @@ pub(super) fn modified_error() -> ClusterError {
     ClusterError::Backup("it was modified or truncated after it was created: use another copy".to_owned())
 }
 
-/// Converts an I/O error that occurred while an archive was read.
+/// Converts an I/O error that occurred while an archive was read. An early end of the file means that the
+/// archive was truncated.
 pub(super) fn read_error(error: io::Error) -> ClusterError {
     if error.kind() == ErrorKind::UnexpectedEof {
         modified_error()

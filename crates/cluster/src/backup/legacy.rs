@@ -1,10 +1,10 @@
-//! Converts archives of formats 1 to 4, which are encrypted in one piece, into the current chunked format.
-//! The rest of the crate then needs only one reader.
+//! Converts backup archives of formats 1 to 4, which are encrypted in one piece, into the current format,
+//! which is encrypted in chunks. The rest of the crate then needs only one reader.
 
 use std::io;
 
 use strongroom_formats::v2::{self, ArchiveItem};
-use strongroom_formats::{Unreadable, read, records_in};
+use strongroom_formats::{Unreadable, read, record_format_of_backup};
 use strongroom_model::Blob;
 
 use super::envelope::{modified_error, read_error};
@@ -22,6 +22,7 @@ pub(super) fn convert(
     roots: &BackupRoots,
     header: Header,
 ) -> Result<Vec<u8>, ClusterError> {
+    // Free the plaintext before the new archive is built, because each of them can be very large.
     let decoded = decode(format, &plain);
     drop(plain);
 
@@ -33,24 +34,24 @@ pub(super) fn convert(
 
 fn decode(format: u32, plain: &[u8]) -> Result<v2::Archive, Unreadable> {
     if format >= FIRST_INSTALLATION_FORMAT {
-        return read(records_in(format), plain);
+        return read(record_format_of_backup(format), plain);
     }
 
-    let cluster = read(records_in(format), plain)?;
+    let cluster = read(record_format_of_backup(format), plain)?;
     Ok(v2::Archive {
         clusters: vec![(v2::ClusterLayout::default(), cluster)],
         installation: v2::Installation::default(),
     })
 }
 
-/// Writes `content` as a stream of items, moving the embedded records and nested backups into parts of their
-/// own.
+/// Writes `content` in the current format. The old formats embed lists of records and of nested backups in
+/// their structs. Those lists are emptied here, and their elements are written as separate items.
 fn write_content(mut writer: ArchiveWriter<&mut Vec<u8>>, content: v2::Archive) -> io::Result<()> {
     let v2::Archive { clusters, mut installation } = content;
 
-    for (layout, mut head) in clusters {
-        let records = std::mem::take(&mut head.records);
-        writer.chunks.add(&ArchiveItem::Cluster(layout, head))?;
+    for (layout, mut metadata) in clusters {
+        let records = std::mem::take(&mut metadata.records);
+        writer.chunks.add(&ArchiveItem::Cluster(layout, metadata))?;
         for record in records {
             writer.chunks.add(&ArchiveItem::ClusterRecord(record))?;
         }

@@ -2,10 +2,9 @@
 //! Both directions stream, so an archive of the current format is never in memory as a whole.
 //!
 //! As in AWS CloudHSM, each archive is encrypted with its own key, and that key is stored in wrapped form
-//! ("AWS CloudHSM
-//! cluster backups": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/backups.html>).
-//! The wrapping key is derived from two root keys. `docs/reference/backup-images.md` specifies the format,
-//! and calls an archive an *image*.
+//! ("AWS CloudHSM cluster backups": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/backups.html>).
+//! The wrapping key is derived from the home directory's two root keys. `docs/reference/backup-images.md`
+//! specifies the format, and calls an archive an *image*.
 
 mod archive;
 mod chunks;

@@ -1,4 +1,10 @@
 //! Creates a cluster from a backup archive.
+//!
+//! A restore *in place* replaces the cluster that was backed up, and keeps its token's serial number. Any
+//! other restore creates a *clone* with a new serial number.
+//!
+//! A restore takes several commits. The first one writes the marker [`RESTORING`], and the last one deletes
+//! it, so an interrupted restore leaves a store that can't be opened.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,21 +23,21 @@ use super::envelope::modified_error;
 use crate::commit::draft::Draft;
 use crate::create::{check_label, check_name_and_node_count, new_serial};
 use crate::records::codec::Persistent;
-use crate::records::keys::{self, BOOTS, FINGERPRINT, HANDLES, MEMBERS, META, RESTORING};
+use crate::records::keys::{self, FINGERPRINT, HANDLES, MEMBERS, META, RESTORING, START_COUNT};
 use crate::records::members::{Members, check_node_numbers};
 use crate::records::meta::Meta;
 use crate::records::registers::Machine;
 use crate::records::sealer::{Fingerprint, OVERHEAD, RecordSealer};
 use crate::{Cluster, ClusterError};
 
-/// The rate at which time is converted into a handle. No cluster assigns handles this fast, so the current
-/// time yields a handle above all earlier ones, even without a record of them. Such handles stay below 2^53,
-/// the limit of JSON's numbers, for a thousand years.
+/// The factor that converts the current time into an object handle. No cluster assigns handles this fast, so
+/// the result is above all handles that were assigned after the backup, although the backup doesn't know
+/// them. The result stays below 2^53, the limit of JSON's numbers, for a thousand years.
 const HANDLES_PER_MILLISECOND: u128 = 256;
 /// The lowest handle that a plausible clock yields. It corresponds to February 1970.
 const MIN_CLOCK_HANDLE: u64 = 1 << 40;
-/// The highest revision that a restored cluster takes over from an archive, which may come from an untrusted
-/// party.
+/// The highest revision that a restored cluster takes over from an archive. The archive may come from an
+/// untrusted party, and a revision near the maximum would soon overflow.
 const MAX_REVISION: Revision = 1 << 48;
 
 /// The options of a restored cluster.
@@ -48,8 +54,8 @@ pub struct RestoreOptions {
     pub next_node: u16,
     /// Whether the cluster replaces the one that was backed up, and so keeps the token's serial number.
     pub is_in_place: bool,
-    /// The current time since 1970. If set, the restore skips all handles that may have been assigned between
-    /// the backup and that time.
+    /// The current time since 1970. If set, the restored cluster won't reuse any object handle that the
+    /// original cluster may have assigned between the backup and that time.
     pub skips_handles_until: Option<Duration>,
     /// The emulated HSM type and its mode. `None` keeps those from the backup.
     pub cloudhsm_options: Option<CloudHsmOptions>,
@@ -82,7 +88,9 @@ impl RestoreOptions {
         if let Some(label) = &self.label {
             check_label(label)?;
         }
-        check_node_numbers(&self.name, self.last_node(), 1)
+        // All node numbers are in range if the highest one is.
+        let node_count = 1;
+        check_node_numbers(&self.name, self.last_node(), node_count)
     }
 
     /// Returns the highest of the node numbers.
@@ -111,16 +119,23 @@ impl Cluster {
         archive: &mut Archive,
         index: usize,
         options: &RestoreOptions,
-        root: &SealingKey,
+        root_key: &SealingKey,
         clock: Arc<dyn Clock>,
         hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
         options.check()?;
 
-        let head = archive.clusters[index].head.clone();
+        let metadata = archive.clusters[index].metadata.clone();
         let backup_revision = archive.clusters[index].layout.revision;
-        write_cluster(&*store, &head, backup_revision, archive.cluster_records(index), options, root)?;
-        Self::open(store, root, clock, hash_cost)
+        write_cluster(
+            &*store,
+            &metadata,
+            backup_revision,
+            archive.cluster_records(index),
+            options,
+            root_key,
+        )?;
+        Self::open(store, root_key, clock, hash_cost)
     }
 
     /// Skips all handles that an earlier cluster with this name may have assigned. `now` is the time since
@@ -131,8 +146,7 @@ impl Cluster {
     /// Fails if the commit fails.
     pub fn skip_handles(&self, now: Duration) -> Result<(), ClusterError> {
         self.coordinator.change_registers(|registers| {
-            let next_handle = first_safe_handle(registers.handles, now);
-            Ok::<_, ClusterError>((Draft::set_register(HANDLES, &next_handle)?, ()))
+            Draft::set_register(HANDLES, &first_safe_handle(registers.next_free_handle, now))
         })?;
 
         self.coordinator.discard_reserved_handles();
@@ -141,27 +155,29 @@ impl Cluster {
 }
 
 /// Returns a handle above all handles that may have been assigned until `now`, including those after earlier
-/// restores. `next_handle` is the first handle that the known state hasn't assigned.
+/// restores. `next_handle` is the first unassigned handle according to the backup or the store.
 fn first_safe_handle(next_handle: u64, now: Duration) -> u64 {
     let from_clock = u64::try_from(now.as_millis() * HANDLES_PER_MILLISECOND).unwrap_or(0);
-    if (next_handle.max(MIN_CLOCK_HANDLE)..Handle::MAX_TOKEN / 2).contains(&from_clock) {
+    let plausible = next_handle.max(MIN_CLOCK_HANDLE)..Handle::MAX_TOKEN / 2;
+    if plausible.contains(&from_clock) {
         return from_clock;
     }
 
-    // The clock is wrong, or was wrong at an earlier restore. Skip 2^32 handles plus a random 44-bit number,
+    // The clock is wrong, or was wrong at an earlier restore. Skip 2^32 handles plus a random number of them,
     // which makes it unlikely that two such restores use the same handles.
-    next_handle.saturating_add((1 << 32) + (u64::from_le_bytes(random::bytes()) >> 20))
+    let random_44_bits = u64::from_le_bytes(random::bytes()) >> 20;
+    next_handle.saturating_add((1 << 32) + random_44_bits)
 }
 
 /// Writes a cluster into a store that is empty, or contains only an interrupted restore. The cluster can be
 /// opened only after the last commit.
 fn write_cluster(
     store: &dyn Store,
-    head: &v2::Backup,
+    metadata: &v2::Backup,
     backup_revision: Revision,
     records: impl Iterator<Item = Result<(RecordKey, Record), ClusterError>>,
     options: &RestoreOptions,
-    root: &SealingKey,
+    root_key: &SealingKey,
 ) -> Result<(), ClusterError> {
     let existing = store.load()?;
     if Cluster::is_complete(&existing) {
@@ -172,11 +188,11 @@ fn write_cluster(
     let meta = Meta {
         name: options.name.clone(),
         serial: new_serial(),
-        token_serial: if options.is_in_place { Some(head.serial.clone()) } else { None },
-        profile: head.profile.into(),
+        token_serial: if options.is_in_place { Some(metadata.serial.clone()) } else { None },
+        profile: metadata.profile.into(),
         nodes: members.nodes.clone(),
         epoch: 1,
-        masking: head.masking.clone(),
+        masking: metadata.masking.clone(),
         previous: Default::default(),
     };
     let mut writer = RestoreWriter::start(store, meta.sealer()?, existing)?;
@@ -187,30 +203,32 @@ fn write_cluster(
     }
 
     // The backup has one count of failed logins for each user, and every node starts with that count.
-    for v2::CountedFailures { role, user, count } in &head.failures {
+    for v2::CountedFailures { role, user, count } in &metadata.failures {
         for node in &meta.nodes {
             let key = RecordKey::Failures(*node, (*role).into(), user.parse().map_err(|_| modified_error())?);
             writer.add(&keys::encode(&key), &Record::Failures(*count).encode())?;
         }
     }
 
-    let next_handle =
-        options.skips_handles_until.map_or(head.next_handle, |now| first_safe_handle(head.next_handle, now));
+    let next_handle = options
+        .skips_handles_until
+        .map_or(metadata.next_handle, |now| first_safe_handle(metadata.next_handle, now));
     writer.add_registers(next_handle, &members)?;
 
-    // A restore in place continues from the backup's revision. Comparing revisions can then still show
-    // whether a store that has lost commits is newer than a backup.
+    // A restore in place continues from the backup's revision instead of starting over. If the store later
+    // loses commits, comparing revisions then still shows whether the store or a backup is newer.
     let min_revision = if options.is_in_place { backup_revision.min(MAX_REVISION) } else { 0 };
-    writer.finish(&meta, min_revision, root)
+    writer.finish(&meta, min_revision, root_key)
 }
 
-/// Adapts a record from the backup to the restored cluster: applies `options` to the policy, and gives each
-/// user a new login epoch, which invalidates all earlier tickets.
+/// Adapts a record from the backup to the restored cluster. The policy receives the `options`. Each user
+/// receives a new login epoch, which invalidates all earlier logins.
 fn adapt_record(record: Record, options: &RestoreOptions) -> Record {
     match record {
         Record::Policy(policy) => {
-            // Slots and the results of tests depend on the quirks, so only the quirks that belong to the HSM
-            // type change with that type.
+            // Take only the HSM type and the mode from the options, not their quirks (optional behaviors of
+            // CloudHSM). The backup's customized quirks must survive, because slots and test results depend
+            // on them.
             let CloudHsmOptions { hsm, mode, .. } =
                 options.cloudhsm_options.unwrap_or(policy.cloudhsm_options);
             let cloudhsm_options = policy.cloudhsm_options.moved_to(hsm, mode);
@@ -231,6 +249,7 @@ struct RestoreWriter<'a> {
     sealer: RecordSealer,
     /// The store's revision after the last commit.
     revision: Revision,
+    /// The fingerprint of all records that have been added.
     fingerprint: Fingerprint,
     /// The writes for the next commit.
     batch: Vec<Write>,
@@ -269,9 +288,10 @@ impl<'a> RestoreWriter<'a> {
         Ok(())
     }
 
-    /// Adds the initial registers. In a shared store, all nodes are assigned to this machine.
+    /// Adds the cluster's counters and its list of nodes. If the store is in etcd, all nodes are assigned to
+    /// this machine.
     fn add_registers(&mut self, next_handle: u64, members: &Members) -> Result<(), ClusterError> {
-        self.add(BOOTS, &0u64.encode())?;
+        self.add(START_COUNT, &0u64.encode())?;
         self.add(HANDLES, &next_handle.encode())?;
         self.add(MEMBERS, &members.encode())?;
 
@@ -291,13 +311,20 @@ impl<'a> RestoreWriter<'a> {
 
     /// Makes the last commit, after which the cluster can be opened. The store's revision ends up above
     /// `min_revision`.
-    fn finish(mut self, meta: &Meta, min_revision: Revision, root: &SealingKey) -> Result<(), ClusterError> {
+    fn finish(
+        mut self,
+        meta: &Meta,
+        min_revision: Revision,
+        root_key: &SealingKey,
+    ) -> Result<(), ClusterError> {
         let version = self.revision.max(min_revision) + 1;
         self.fingerprint.add(self.sealer.mac(META, version));
 
-        self.batch.push(Write { key: META.to_owned(), value: Some(meta.seal(root, version)) });
+        self.batch.push(Write { key: META.to_owned(), value: Some(meta.seal(root_key, version)) });
         self.batch.push(self.sealer.seal_write(FINGERPRINT, version, &self.fingerprint.encode()));
         self.batch.push(Write { key: RESTORING.to_owned(), value: None });
+
+        // Unlike `commit`, `copy` can set the store's revision.
         Ok(self.store.copy(self.revision, self.batch, version)?)
     }
 }

@@ -15,12 +15,12 @@ use crate::records::keys;
 pub struct Backup {
     /// The cluster's name and nodes.
     pub layout: v2::ClusterLayout,
-    /// The cluster's state apart from its records.
-    pub(super) head: v2::Backup,
+    /// The cluster's serial number, profile, masking key and counters. Its list of records is empty.
+    pub(super) metadata: v2::Backup,
     records: Vec<(RecordKey, Record)>,
 }
 
-/// The number of users and objects in a backup.
+/// How many users and how many objects a backup contains.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// The number of officers and crypto users.
@@ -32,9 +32,10 @@ pub struct Summary {
 /// The identity of a cluster, independent of its name. It shows whether a backup belongs to a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage {
-    /// The token's serial number, which a restore in place keeps.
+    /// The token's serial number. A cluster that is restored in place of the original keeps it.
     pub serial: String,
-    /// An ID that is derived from the masking key, so clones of a cluster have the same ID.
+    /// An ID that is derived from the masking key, which encrypts the cluster's key material. A cluster that
+    /// is restored under another name (a *clone*) has the same masking key, and therefore the same ID.
     pub family: Vec<u8>,
 }
 
@@ -72,22 +73,25 @@ impl Cluster {
                 count,
             })
             .collect();
-        let head = v2::Backup {
+        let metadata = v2::Backup {
             serial: self.nodes.token_serial().to_owned(),
             profile: profile.into(),
             // Reading the next handle after the records ensures that it is above the handles of all their
             // objects.
             next_handle: self.coordinator.next_handle(),
+            // This also re-encrypts the records' key material under the one key that it returns.
             masking: self.nodes.masking.export(records.iter_mut().map(|(_, record)| record)),
             records: Vec::new(),
             failures,
         };
-        Backup { layout, head, records }
+        Backup { layout, metadata, records }
     }
 
     /// Returns the cluster's identity, independent of its name.
     pub fn lineage(&self) -> Lineage {
-        Lineage::new(self.nodes.token_serial(), &self.nodes.masking.export(std::iter::empty()))
+        // Without records to re-encrypt, `export` only returns the current masking key.
+        let masking_key = self.nodes.masking.export(std::iter::empty());
+        Lineage::new(self.nodes.token_serial(), &masking_key)
     }
 
     /// Returns the cluster's name, nodes and revision. The nodes' addresses are left for the daemon to fill
@@ -109,13 +113,14 @@ impl Cluster {
 impl Backup {
     /// Returns the serial number of the cluster's token.
     pub fn serial(&self) -> &str {
-        &self.head.serial
+        &self.metadata.serial
     }
 
-    /// Adds the objects of an `earlier` snapshot that have been destroyed since that snapshot.
+    /// Adds the objects that are in an `earlier` snapshot of the same cluster, but have since been destroyed.
     pub fn keep_objects_of(&mut self, earlier: Self) {
-        // If the masking key has been rotated in between, the earlier objects couldn't be decrypted.
-        if self.head.masking != earlier.head.masking {
+        // Add nothing if the masking key has been rotated in between, because the archive stores only the new
+        // key, which can't decrypt the earlier objects.
+        if self.metadata.masking != earlier.metadata.masking {
             return;
         }
 
@@ -163,12 +168,13 @@ impl Summary {
 }
 
 impl Lineage {
-    pub(super) fn new(serial: &str, masking: &[u8]) -> Self {
-        Self { serial: serial.to_owned(), family: mac::hmac(Hash::Sha256, masking, &[b"strongroom family"]) }
+    pub(super) fn new(serial: &str, masking_key: &[u8]) -> Self {
+        let family = mac::hmac(Hash::Sha256, masking_key, &[b"strongroom family"]);
+        Self { serial: serial.to_owned(), family }
     }
 
     /// Returns whether two lineages belong to the same cluster, or to clones of one cluster. The serial
-    /// numbers alone aren't enough, because every restore before format 5 changed the serial number.
+    /// numbers alone aren't enough, because before backup format 5, even a restore in place changed them.
     pub fn is_related(&self, other: &Self) -> bool {
         self.serial == other.serial || self.family == other.family
     }

@@ -1,4 +1,5 @@
-//! Writes a backup archive, one part after another.
+//! Writes a backup archive: any number of clusters, AWS APIs and embedded backups, and finally the rest of
+//! the home directory.
 
 use std::io::{self, Read, Write};
 
@@ -24,15 +25,15 @@ impl<W: Write> ArchiveWriter<W> {
 
     /// Adds a cluster with all its records.
     pub fn add_cluster(&mut self, backup: &Backup) -> io::Result<()> {
-        self.chunks.add(&ArchiveItem::Cluster(backup.layout.clone(), backup.head.clone()))?;
+        self.chunks.add(&ArchiveItem::Cluster(backup.layout.clone(), backup.metadata.clone()))?;
         for record in backup.stored_records() {
             self.chunks.add(&ArchiveItem::ClusterRecord(record))?;
         }
         Ok(())
     }
 
-    /// Adds the records of an AWS API. The installation that is passed to [`Self::finish`] must list the API
-    /// too.
+    /// Adds the key-value pairs in the store of an emulated AWS API. The caller must also list the API in the
+    /// [`Installation`] that it passes to [`Self::finish`].
     pub fn add_api(
         &mut self,
         name: &str,
@@ -45,7 +46,8 @@ impl<W: Write> ArchiveWriter<W> {
         Ok(())
     }
 
-    /// Embeds another backup, given its `entry` in the list of backups and its `archive`.
+    /// Embeds the `archive` of another backup. `entry` is the daemon's description of that backup, which
+    /// [`Archive::nested_entries`](super::Archive::nested_entries) returns unchanged.
     pub fn add_nested(&mut self, entry: Vec<u8>, mut archive: impl Read) -> io::Result<()> {
         self.chunks.add(&ArchiveItem::Nested(entry))?;
 
@@ -58,7 +60,7 @@ impl<W: Write> ArchiveWriter<W> {
         }
     }
 
-    /// Adds the rest of the installation, and completes the archive.
+    /// Adds the home directory's configuration files, CAs and root keys, and completes the archive.
     pub fn finish(mut self, installation: Installation) -> io::Result<()> {
         self.chunks.add(&ArchiveItem::Installation(installation))?;
         self.chunks.finish()

@@ -1,5 +1,5 @@
-//! A name-constrained certificate chain for the AWS APIs. It lets their clients trust the home directory's
-//! CA, but only for the APIs' host names and addresses.
+//! A name-constrained certificate chain for the emulated AWS APIs. The chain lets API clients trust the
+//! daemon's own CA, but only for the APIs' host names and addresses.
 
 use strongroom_crypto::x509::{Certificate, CertificateTemplate, Issuer, PermittedNames, Usage};
 use strongroom_model::Result;
@@ -10,8 +10,8 @@ use super::authority::{BACKDATE_SECONDS, ORGANIZATION, ROOT_VALIDITY_SECONDS, ne
 /// The start of a block in PEM.
 const PEM_BEGIN: &str = "-----BEGIN";
 
-/// A root certificate, and an intermediate certificate that the root has issued for the key and the subject
-/// of the home directory's CA. Both certificates have name constraints.
+/// A root certificate and an intermediate certificate, both with name constraints. The intermediate has the
+/// same key and subject as the daemon's own CA, so the certificates from that CA chain to the root.
 ///
 /// The root's key is discarded after it has signed the intermediate, so nothing else can chain to the root. A
 /// single constrained certificate wouldn't be enough, because RFC 5280 lets a verifier ignore a trust
@@ -32,21 +32,21 @@ impl ApiChain {
     /// `CKR_FUNCTION_FAILED` for a name that isn't ASCII, or any error of AWS-LC.
     pub fn new(authority: &Authority, names: &PermittedNames, now: u64) -> Result<Self> {
         let key = new_ec_key()?;
-        let order = CertificateTemplate {
+        let template = CertificateTemplate {
             subject: &format!("CN=Strongroom root for the AWS APIs,OU={},{ORGANIZATION}", super::random_id()),
             public_key_info: &key.public_key_info()?,
             usage: Usage::ServerAuthority(names.clone()),
-            // The server's certificate is backdated for clients whose clocks are wrong, and the chain must be
-            // too.
+            // Start no later than the CA's own certificate, and backdate like the server's certificate.
+            // Otherwise a client whose clock is behind would reject the chain.
             not_before: authority.certificate().not_before().min(now.saturating_sub(BACKDATE_SECONDS)),
             not_after: now + ROOT_VALIDITY_SECONDS,
         };
-        let root = Issuer { key: &key, certificate: None }.issue(&order)?;
+        let root = Issuer { key: &key, certificate: None }.issue(&template)?;
 
         let intermediate = Issuer { key: &key, certificate: Some(&root) }.issue(&CertificateTemplate {
             subject: &authority.certificate().subject(),
             public_key_info: &authority.certificate().public_key_info()?,
-            ..order
+            ..template
         })?;
         Ok(Self { root, intermediate })
     }
@@ -65,13 +65,14 @@ impl ApiChain {
     }
 
     /// Returns whether the chain certifies `authority` for `names`. A chain that permits all IP addresses
-    /// also qualifies if the server needs fewer, because replacing it would force clients to trust a new
-    /// root.
+    /// also qualifies if `names` permits only some, because replacing the chain would force clients to trust
+    /// a new root.
     pub fn is_for(&self, authority: &Authority, names: &PermittedNames) -> bool {
         if self.intermediate.public_key_info().ok() != authority.certificate().public_key_info().ok() {
             return false;
         }
 
+        // An empty set of networks places no constraint on IP addresses.
         let any_address = PermittedNames { networks: Default::default(), ..names.clone() };
         names.matches(&self.intermediate) || any_address.matches(&self.intermediate)
     }

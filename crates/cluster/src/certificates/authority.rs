@@ -1,5 +1,5 @@
-//! The installation's certificate authorities: two roots for the emulated hardware, and one CA that acts as
-//! the customer's.
+//! The daemon's own certificate authorities: two roots for the emulated hardware, and one CA that stands in
+//! for the CA that an AWS customer would operate.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -19,7 +19,7 @@ pub(super) const BACKDATE_SECONDS: u64 = 3600;
 /// The size of RSA keys, in bits.
 const RSA_BITS: u64 = 2048;
 /// The DER encoding of the OID of secp256r1, as `CKA_EC_PARAMS` requires it.
-const P256: [u8; 10] = [0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
+const P256_PARAMS: [u8; 10] = [0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
 /// The organization in every subject, which keeps the certificates from being mistaken for real ones.
 pub(super) const ORGANIZATION: &str = "O=Strongroom EMULATOR";
 
@@ -30,7 +30,7 @@ pub enum AuthorityKind {
     AwsRoot,
     /// The CA emulates the hardware manufacturer's root.
     ManufacturerRoot,
-    /// The CA acts as the customer's, and certifies clusters and the AWS APIs.
+    /// The CA stands in for the customer's own CA, and certifies clusters and the AWS APIs.
     Customer,
 }
 
@@ -67,7 +67,7 @@ impl Authority {
     pub fn generate(kind: AuthorityKind, now: u64) -> Result<Self> {
         let key = kind.new_key()?;
         let public_key_info = key.public_key_info()?;
-        let order = CertificateTemplate {
+        let template = CertificateTemplate {
             subject: &kind.subject(),
             public_key_info: &public_key_info,
             usage: Usage::Authority(None),
@@ -75,7 +75,7 @@ impl Authority {
             not_after: now + ROOT_VALIDITY_SECONDS,
         };
 
-        let certificate = Issuer { key: &key, certificate: None }.issue(&order)?;
+        let certificate = Issuer { key: &key, certificate: None }.issue(&template)?;
         Ok(Self { key, certificate })
     }
 
@@ -136,10 +136,11 @@ impl Authority {
 
     /// Issues a certificate for an intermediate CA, which may only certify end entities.
     pub(super) fn certify_authority(&self, key: &Key, subject: &str, now: u64) -> Result<Certificate> {
-        certify(self.issuer(), key, subject, Usage::Authority(Some(0)), now)
+        let max_path_len = Some(0);
+        certify(self.issuer(), key, subject, Usage::Authority(max_path_len), now)
     }
 
-    /// Issues a certificate for a cluster's key, and returns it in DER.
+    /// Issues a TLS server certificate without host names for a cluster's key, and returns it in DER.
     pub(super) fn certify_cluster(&self, key: &Key, serial: &str, now: u64) -> Result<Vec<u8>> {
         let subject = format!("CN=Strongroom cluster {serial},{ORGANIZATION}");
         let certificate = certify(self.issuer(), key, &subject, Usage::Server(Vec::new()), now)?;
@@ -193,6 +194,6 @@ pub(super) fn new_rsa_key() -> Result<Key> {
 }
 
 pub(super) fn new_ec_key() -> Result<Key> {
-    let template = Attributes::new().with(AttributeType::EC_PARAMS, &P256[..]);
+    let template = Attributes::new().with(AttributeType::EC_PARAMS, &P256_PARAMS[..]);
     Ok(generate_pair(&Mechanism::plain(MechanismType::EC_KEY_PAIR_GEN), &template)?.key)
 }

@@ -1,9 +1,10 @@
-//! Validates the certificates with which a customer initializes a cluster.
+//! Validates the two inputs with which a customer initializes a cluster: the *signed certificate*, which the
+//! customer's CA has issued for the cluster's key, and the *trust anchor*, which identifies that CA.
 //!
-//! The trust anchor is a self-signed certificate, or a chain that ends in one (AWS CloudHSM User Guide,
-//! "Initialize the cluster in AWS CloudHSM":
-//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>). That page also specifies the
-//! allowed keys and the maximum length of a chain. All other checks are Strongroom's own.
+//! The trust anchor is a self-signed certificate, or a chain that ends in one. "Initialize the cluster in AWS
+//! CloudHSM" in the AWS CloudHSM User Guide specifies this, as well as the allowed keys and the maximum
+//! length of a chain (<https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>). All
+//! other checks are Strongroom's own.
 
 use strongroom_crypto::x509::{AuthorityError, Certificate, PemKind, all_from_pem, check_authority};
 use strongroom_model::{Error, ReturnCode};
@@ -11,9 +12,8 @@ use strongroom_tls::{TlsError, check_node_certificate};
 
 use crate::ClusterError;
 
-/// The maximum length of a certificate as PEM, in characters. The limit is that of the AWS CloudHSM API
-/// Reference,
-/// "Certificates": <https://docs.aws.amazon.com/cloudhsm/latest/APIReference/API_Certificates.html>.
+/// The maximum length of a certificate as PEM, in characters (AWS CloudHSM API Reference, "Certificates":
+/// <https://docs.aws.amazon.com/cloudhsm/latest/APIReference/API_Certificates.html>).
 const MAX_PEM_LEN: usize = 20_000;
 /// The maximum number of certificates in a trust anchor.
 const MAX_CHAIN_LEN: usize = 4;
@@ -21,9 +21,10 @@ const MAX_CHAIN_LEN: usize = 4;
 /// The certificate that an error is about. It is displayed as the subject of the error message.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Input {
+    /// The cluster's certificate, which the customer has signed.
     Signed,
     TrustAnchor,
-    /// The certificate at this position in a trust anchor that has several, counted from 1.
+    /// The certificate at this position, counted from 1, if the trust anchor is a chain.
     ChainEntry(usize),
     /// Any certificate in the trust anchor after the first.
     ParentCa,
@@ -129,8 +130,8 @@ pub(super) fn check_certificates(
         check_validity(Input::ParentCa, parent, now)?;
     }
 
-    // Clients verify certificates with `ring`, which supports fewer algorithms than the daemon, so the checks
-    // above aren't enough.
+    // Finally, verify the certificate as clients will. They use `ring`, which supports fewer algorithms than
+    // the daemon, so they could reject a certificate that has passed the checks above.
     check_node_certificate(signed.der(), anchor.der(), now).map_err(CertificateError::RejectedByClients)?;
     Ok((signed, anchor))
 }
@@ -184,6 +185,8 @@ fn check_chain_entry(
     if issuer.is_none() && !is_self_issued {
         return Err(CertificateError::RootMissing(input));
     }
+
+    // Only the last certificate may be self-issued, and each other one must name the next as its issuer.
     if issuer.is_some_and(|issuer| is_self_issued || !authority.names_as_issuer(issuer)) {
         return Err(CertificateError::OutOfOrder(input));
     }

@@ -1,9 +1,10 @@
 //! The hardware certificates with which a customer verifies that a signing request comes from an HSM.
 //!
-//! Two chains each lead from a root, through the hardware key, to the cluster's key (AWS CloudHSM User Guide,
-//! "Verify
-//! the Identity and Authenticity of Your Cluster's HSM": <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
-//! Strongroom has no hardware, so every subject in these certificates is marked as an emulator's.
+//! An HSM's *hardware key* certifies the cluster's key. The hardware key is itself certified twice, by AWS's
+//! root and by the manufacturer's root ("Verify the Identity and Authenticity of Your Cluster's HSM" in the
+//! AWS CloudHSM User Guide: <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
+//!
+//! Strongroom has no hardware, so every subject in these certificates contains the word `EMULATOR`.
 
 use strongroom_crypto::Key;
 use strongroom_crypto::x509::{Issuer, Usage, request};
@@ -44,6 +45,8 @@ impl HardwareRoots {
         let manufacturer_hardware =
             self.manufacturer.certify_authority(&hardware_key, &hardware_subject, now)?;
 
+        // Both certificates of the hardware key have the same subject, so the HSM's certificate chains to
+        // either of them.
         let issuer = Issuer { key: &hardware_key, certificate: Some(&aws_hardware) };
         let hsm = certify(issuer, key, subject, Usage::Server(Vec::new()), now)?;
 

@@ -1,12 +1,13 @@
 //! A cluster's TLS key, the certificates for that key, and the rules for client certificates.
 //!
-//! The key is generated together with the cluster. As on AWS, the customer certifies the key of a CloudHSM
-//! cluster: the customer signs a certificate request and calls [`Cluster::initialize`]. Two chains of
-//! hardware certificates prove that the request comes from the HSM (AWS CloudHSM User Guide, "Initialize the
-//! cluster in AWS CloudHSM":
-//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>).
+//! The key is generated together with the cluster, and is certified in one of two ways:
 //!
-//! Clusters with other profiles get their certificate immediately, from a CA in the home directory.
+//! - As in AWS CloudHSM, the customer's CA signs a certificate request, and [`Cluster::initialize`] installs
+//!   the result. Two chains of hardware certificates prove that the request comes from the HSM ("Initialize
+//!   the cluster in AWS CloudHSM" in the AWS CloudHSM User Guide:
+//!   <https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>).
+//! - A CA in the daemon's home directory issues the certificate immediately.
+//!
 //! `docs/guides/cluster-certificates.md` explains both ways to users.
 
 mod api_chain;
@@ -89,26 +90,26 @@ pub struct TrustedClients {
 }
 
 impl CertificateSource {
-    /// Generates a new cluster's key and its initial certificates, or returns `None` if the cluster gets no
-    /// key.
+    /// Generates a new cluster's TLS key and its initial certificates, or returns `None` if the cluster gets
+    /// no key. The private key is encrypted under `masking_key`.
     pub(crate) fn generate_identity(
         &self,
         serial: &str,
         mode: Mode,
-        masking: &SealingKey,
+        masking_key: &SealingKey,
         now: u64,
     ) -> Result<Option<Identity>, ClusterError> {
         match self {
             Self::Nothing => Ok(None),
             Self::Awaiting(roots) => {
                 let key = authority::new_rsa_key()?;
-                let mut identity = Identity::new(masking, key.public_key_info()?, &to_pkcs8(&key)?);
+                let mut identity = Identity::new(masking_key, key.public_key_info()?, &to_pkcs8(&key)?);
                 roots.certify(&key, &mut identity, &hardware::subject(serial, mode), now)?;
                 Ok(Some(identity))
             }
             Self::SelfIssued(authority) => {
                 let key = authority::new_ec_key()?;
-                let mut identity = Identity::new(masking, key.public_key_info()?, &to_pkcs8(&key)?);
+                let mut identity = Identity::new(masking_key, key.public_key_info()?, &to_pkcs8(&key)?);
                 identity.cluster = Some(authority.certify_cluster(&key, serial, now)?);
                 identity.trust_anchor = Some(authority.certificate().der().to_vec());
                 Ok(Some(identity))
@@ -179,8 +180,8 @@ impl Cluster {
         let certificate = identity.cluster.as_ref()?;
         let trust_anchor = identity.trust_anchor.as_ref()?;
 
-        // The record is authenticated, so decrypting the key fails only if it was sealed under another
-        // masking key.
+        // A failure is logged instead of returned, because it isn't expected: the record has already been
+        // authenticated, so only a wrong masking key (the key that encrypts the private key) can cause one.
         match self.nodes.masking.ring().open(|masking| identity.private_key(masking)) {
             Ok(key) => Some(TlsIdentity {
                 chain: vec![certificate.clone()],
@@ -203,13 +204,14 @@ impl Cluster {
         })
     }
 
-    /// Returns the trust anchors of clients' certificates, with their references.
+    /// Returns the trust anchors of clients' certificates, each with the number that identifies it.
     pub fn trust_anchors(&self) -> Vec<TrustAnchor> {
         self.coordinator
             .read(|state| state.client_trust().map(|trust| trust.anchors.clone()))
             .unwrap_or_default()
     }
 
+    /// Returns the committed record with the cluster's TLS key and certificates.
     fn identity(&self) -> Option<Arc<Identity>> {
         self.coordinator.read(|state| state.identity().cloned())
     }

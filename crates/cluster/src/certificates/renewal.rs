@@ -1,4 +1,8 @@
 //! Renews the TLS certificate of an initialized cluster, optionally with a new key.
+//!
+//! If the daemon's own CA has certified the cluster, [`Cluster::renew_certificate`] does this in one step.
+//! Otherwise the customer's CA signs the [`Cluster::renewal_request`], and [`Cluster::replace_certificate`]
+//! installs the result. The key and the certificates are stored together in the cluster's [`Identity`].
 
 use std::sync::Arc;
 
@@ -20,7 +24,7 @@ pub const RENEWAL_PERIOD: u64 = 365 * 24 * 3600;
 pub struct Renewal {
     /// Whether the cluster also gets a new TLS key.
     pub new_key: bool,
-    /// Whether the certificate may come from another CA than the one that clients currently trust.
+    /// Whether the certificate may come from a different CA than the one that clients currently trust.
     pub new_ca: bool,
 }
 
@@ -28,6 +32,7 @@ impl Cluster {
     /// Returns whether the cluster is certified by the customer's own CA, rather than by a home directory's
     /// CA.
     pub fn has_customer_ca(&self) -> bool {
+        // Hardware certificates are generated only for clusters that the customer has to certify.
         self.identity().is_some_and(|identity| identity.aws_hardware.is_some())
     }
 
@@ -117,15 +122,17 @@ impl Cluster {
                 )));
             }
 
+            // The certificate may be for the current key or, if one was prepared, for the next key.
             let next = old.next.as_deref().unwrap_or(old);
             let public_keys = [&old.public_key_info[..], &next.public_key_info];
             let (certificate, anchor) =
                 check_certificates(&public_keys, signed, trust_anchor, self.nodes.clock.now())?;
 
-            // A new key gets no HSM certificate, because the hardware key that would have to sign it isn't
-            // stored.
             let keeps_key = certificate.public_key_info()? == old.public_key_info;
             let mut new = if keeps_key { old.clone() } else { next.clone() };
+
+            // Carry over the hardware key's certificates. A new key gets no HSM certificate, because the
+            // hardware key that would have to sign it isn't stored.
             new.aws_hardware.clone_from(&old.aws_hardware);
             new.manufacturer_hardware.clone_from(&old.manufacturer_hardware);
             new.cluster = Some(certificate.der().to_vec());
@@ -152,7 +159,7 @@ impl Cluster {
         })
     }
 
-    /// Returns an identity without certificates, with `key` sealed under the current masking key.
+    /// Returns an identity without certificates, with `key` encrypted under the cluster's masking key.
     fn new_identity(&self, key: &Key) -> Result<Identity, ClusterError> {
         Ok(Identity::new(self.nodes.masking.ring().current(), key.public_key_info()?, &to_pkcs8(key)?))
     }

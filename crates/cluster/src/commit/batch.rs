@@ -1,5 +1,10 @@
 //! Builds a batch of changes that are written to the store together. Each change is checked against the state
 //! that results from the changes before it.
+//!
+//! A change writes *replicated records*, of which every node has a copy, or *internal records*, which only
+//! the cluster uses. Internal records include the *registers* (counters and lists of nodes), and the *stale
+//! records*, which hold the outdated version of a record that one node still has. Each batch also rewrites
+//! the [`Fingerprint`] of all records. A record's *version* is the revision that last wrote it.
 
 use std::collections::HashMap;
 
@@ -23,12 +28,12 @@ pub(crate) struct BatchBase<'a> {
     /// The version of each internal record, by its key in the store.
     pub(crate) internal_versions: &'a HashMap<Vec<u8>, Revision>,
     pub(crate) stale_records: &'a StaleRecords,
-    /// The nodes on which the batch's changes to users and policy leave stale records. These are the
-    /// disconnected nodes if the cluster has the `cloudhsm` profile, and none otherwise.
+    /// The nodes that permanently miss the batch's changes to users and policy, and so get stale records.
+    /// These are the disconnected nodes if the cluster has the `cloudhsm` profile, and none otherwise.
     pub(crate) disconnected: &'a [NodeId],
 }
 
-/// A batch to which changes can still be added.
+/// A batch to which changes can still be added. [`SealedBatch`] documents the fields of the same names.
 pub(crate) struct Batch<'a> {
     base: BatchBase<'a>,
     /// The new version of each record that the batch writes, or `None` if the batch deletes the record.
@@ -57,10 +62,10 @@ pub(crate) struct SealedBatch {
     /// The fingerprint of all records after the batch.
     pub(crate) fingerprint: Fingerprint,
     pub(crate) internal_writes: Vec<InternalWrite>,
-    /// The records that become stale on a node. `None` means that the record is no longer stale there.
+    /// The records that become stale on a node. `None` means that the record is no longer stale on that node.
     pub(crate) stale_changes: Vec<(NodeId, RecordKey, Option<StaleRecord>)>,
-    /// The records that must be looked up for each node separately, because some node has or had a stale
-    /// version.
+    /// The keys of the records that not all nodes may receive in the same version, because some node has or
+    /// had a stale version. If there are any, each node needs an update of its own.
     pub(crate) per_node_keys: Vec<RecordKey>,
 }
 
@@ -119,7 +124,7 @@ impl<'a> Batch<'a> {
 
     /// Appends the deletion of `expired` records to the last change, except for records that the batch
     /// writes. Does nothing if the batch is empty.
-    pub(crate) fn sweep(&mut self, expired: impl Iterator<Item = RecordKey>) {
+    pub(crate) fn delete_expired(&mut self, expired: impl Iterator<Item = RecordKey>) {
         if self.changes.is_empty() {
             return;
         }
@@ -127,7 +132,7 @@ impl<'a> Batch<'a> {
         for key in expired {
             let store_key = keys::encode(&key);
             if !self.versions.contains_key(&store_key) {
-                self.write(store_key, None, Some(&key));
+                self.write_record(store_key, None, Some(&key));
                 self.writes.push(Written { key, version: self.revision(), record: None });
             }
         }
@@ -176,21 +181,21 @@ impl<'a> Batch<'a> {
     /// Returns whether all expected versions and constraints of `draft` hold after the changes so far.
     fn preconditions_hold(&self, draft: &Draft) -> bool {
         for (store_key, expected) in &draft.expected_versions {
-            if self.version(store_key, None) != *expected {
+            if self.internal_version(store_key) != *expected {
                 return false;
             }
         }
 
         for write in &draft.writes {
             if let Some(replicated) = &write.replicated
-                && !self.is_met(replicated.expect, &write.key, &replicated.key)
+                && !self.has_expected_version(replicated.expect, &write.key, &replicated.key)
             {
                 return false;
             }
         }
 
         for (store_key, key, expect) in &draft.checks {
-            if !self.is_met(*expect, store_key, key) {
+            if !self.has_expected_version(*expect, store_key, key) {
                 return false;
             }
         }
@@ -199,7 +204,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Returns whether a replicated record has the expected version after the changes so far.
-    fn is_met(&self, expect: Expect, store_key: &[u8], key: &RecordKey) -> bool {
+    fn has_expected_version(&self, expect: Expect, store_key: &[u8], key: &RecordKey) -> bool {
         expect == Expect::Anything || expect.is_met(self.version(store_key, Some(key)))
     }
 
@@ -219,21 +224,25 @@ impl<'a> Batch<'a> {
     /// Adds one write of a draft to the last change.
     fn add_write(&mut self, DraftWrite { key: store_key, plain, replicated }: &DraftWrite) {
         let Some(NodeWrite { key, record, .. }) = replicated else {
-            self.write(store_key.clone(), plain.as_ref(), None);
-            if let Some(plain) = plain {
-                self.register_values.push((store_key.clone(), plain.clone()));
-            }
-            return;
+            return self.add_register_write(store_key, plain.as_ref());
         };
 
         self.pending.note(key, record.as_ref());
         self.update_stale_records(key);
-        self.write(store_key.clone(), plain.as_ref(), Some(key));
+        self.write_record(store_key.clone(), plain.as_ref(), Some(key));
         self.writes.push(Written { key: key.clone(), version: self.revision(), record: record.clone() });
     }
 
+    /// Adds the write of a register to the last change, or its deletion if `plain` is `None`.
+    fn add_register_write(&mut self, store_key: &[u8], plain: Option<&Blob>) {
+        self.write_internal(store_key.to_owned(), plain);
+        if let Some(plain) = plain {
+            self.register_values.push((store_key.to_owned(), plain.clone()));
+        }
+    }
+
     /// Updates the stale records for a write of the record `key`. Each disconnected node keeps the version
-    /// that it has, and every other node receives the write, which replaces any stale version there.
+    /// that it has. Every other node receives the write, which replaces any stale version on that node.
     fn update_stale_records(&mut self, key: &RecordKey) {
         if !may_be_stale(key) {
             return;
@@ -243,7 +252,7 @@ impl<'a> Batch<'a> {
         for &node in disconnected {
             if !self.is_stale(node, key) {
                 let stale_record = committed.get(key);
-                self.write(keys::encode_stale(node, key), Some(&stale_record.encode()), None);
+                self.write_internal(keys::encode_stale(node, key), Some(&stale_record.encode()));
                 self.stale_changes.push((node, key.clone(), Some(stale_record)));
             }
         }
@@ -260,19 +269,23 @@ impl<'a> Batch<'a> {
             return false;
         }
 
-        self.write(keys::encode_stale(node, key), None, None);
+        self.write_internal(keys::encode_stale(node, key), None);
         self.stale_changes.push((node, key.clone(), None));
         true
     }
 
     /// Returns whether a node has a stale version of a record after the changes so far.
     fn is_stale(&self, node: NodeId, key: &RecordKey) -> bool {
-        self.version(&keys::encode_stale(node, key), None).is_some()
+        self.internal_version(&keys::encode_stale(node, key)).is_some()
+    }
+
+    fn write_internal(&mut self, store_key: Vec<u8>, plain: Option<&Blob>) {
+        self.write_record(store_key, plain, None);
     }
 
     /// Encrypts a record into the last change, or deletes the record if `plain` is `None`, and updates the
     /// fingerprint. `key` is the decoded key of a replicated record, and `None` for an internal record.
-    fn write(&mut self, store_key: Vec<u8>, plain: Option<&Blob>, key: Option<&RecordKey>) {
+    fn write_record(&mut self, store_key: Vec<u8>, plain: Option<&Blob>, key: Option<&RecordKey>) {
         let sealer = self.base.sealer;
         let revision = self.revision();
         let new_version = plain.map(|_| revision);
@@ -284,6 +297,10 @@ impl<'a> Batch<'a> {
         let value = plain.map(|plain| sealer.seal(&store_key, revision, plain));
         let change = self.changes.last_mut().expect("`add` has opened a change");
         change.push(Write { key: store_key, value });
+    }
+
+    fn internal_version(&self, store_key: &[u8]) -> Option<Revision> {
+        self.version(store_key, None)
     }
 
     /// Returns a record's version after the changes so far, or `None` if the record doesn't exist. `key` is

@@ -1,8 +1,12 @@
 //! The commit coordinator, which orders a cluster's changes, makes them durable, and replicates them to every
 //! node.
 //!
-//! The changes that wait in the [`Queue`] are checked in order, and then written together with one flush.
-//! While the store is busy, the coordinator holds no lock that a reader needs.
+//! Each change waits in the [`Queue`] as a [`Draft`]. One of the waiting threads, the *leader*, checks the
+//! drafts in order, encrypts them with the *sealer*, and writes them with one flush. While the store is busy,
+//! the coordinator holds no lock that a reader needs.
+//!
+//! A logout is a change too. It writes a record that revokes a client's *tickets* (its proofs of login), and
+//! that record is deleted once those tickets have expired.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -39,22 +43,25 @@ const SWEEP_INTERVAL_SECONDS: u64 = 60;
 const MAX_SWEPT_RECORDS: usize = 1000;
 /// The minimum interval between two log messages about failed commits.
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// How often a change is attempted while it keeps conflicting with other commits.
+/// How many times a change is attempted while it keeps conflicting with other commits.
 pub(crate) const MAX_COMMIT_ATTEMPTS: usize = 200;
 
 /// Commits the changes of one cluster. Each node uses it through its
 /// [`NodeClusterHandle`](crate::replication::cluster_handle::NodeClusterHandle).
 ///
 /// Only the holder of `leader_state` may write `sealer`, `masking`, `committed`, `stale_records` and
-/// `registers`. The last three are locked in that order, and never for writing while the store is busy.
+/// `registers`. The lock order is `committed`, `stale_records`, `registers`. None of these three is locked
+/// for writing while the store is busy.
 pub(crate) struct CommitCoordinator {
     cluster_name: String,
     store: RwLock<Arc<dyn Store>>,
-    /// Starts at 1, and increases whenever the cluster moves to another store.
+    /// Starts at 1, and increases whenever the cluster moves to another store. Results that are cached for
+    /// one store carry this number.
     pub(crate) store_number: AtomicU64,
     /// Whether other daemons can use the store too. It is cached here because every request reads it.
     is_shared: AtomicBool,
     sealer: RwLock<Arc<RecordSealer>>,
+    /// The keys that encrypt key material and tickets. The nodes share them.
     pub(crate) masking: Arc<MaskingKeys>,
     clock: Arc<dyn Clock>,
     pub(crate) transport: Arc<dyn Transport>,
@@ -73,12 +80,13 @@ pub(crate) struct CommitCoordinator {
     pub(crate) roster: RwLock<Roster>,
     addresses: RwLock<Box<AddressLookup>>,
     /// The number of connected nodes of this daemon.
-    pub(crate) connected: AtomicUsize,
+    pub(crate) connected_node_count: AtomicUsize,
     /// The last revision that is known to have reached every node, on all machines, that may serve requests.
-    pub(crate) synced: AtomicU64,
-    /// The last revision that may have changed anything other than logouts. It is updated before `committed`.
-    pub(crate) last_non_logout: AtomicU64,
-    /// The membership epoch of the list of nodes in `roster`.
+    pub(crate) synced_revision: AtomicU64,
+    /// The last revision that may have changed anything other than logouts. It is updated before `committed`,
+    /// so a thread that has seen a revision in `committed` never reads an older bound here.
+    pub(crate) last_non_logout_revision: AtomicU64,
+    /// The version of the list of nodes in `roster`. Clients fetch the list again when it changes.
     epoch: AtomicU64,
 
     pub(crate) handle_allocator: Mutex<HandleAllocator>,
@@ -149,9 +157,9 @@ impl CommitCoordinator {
             queue: Queue::default(),
             roster: RwLock::default(),
             addresses: RwLock::new(Box::new(|node| Member { node, socket: String::new(), address: None })),
-            connected: AtomicUsize::new(0),
-            synced: AtomicU64::new(revision),
-            last_non_logout: AtomicU64::new(revision),
+            connected_node_count: AtomicUsize::new(0),
+            synced_revision: AtomicU64::new(revision),
+            last_non_logout_revision: AtomicU64::new(revision),
             epoch: AtomicU64::new(0),
             handle_allocator: Mutex::default(),
             remote_nodes: RemoteNodes::default(),
@@ -189,7 +197,8 @@ impl CommitCoordinator {
         inspect(&self.committed.read())
     }
 
-    /// Switches to the masking keys in a new meta record. The caller must hold `leader_state`.
+    /// Switches to the masking keys in `meta`, and to the sealer that is derived from them. The caller must
+    /// hold `leader_state`.
     pub(crate) fn adopt_masking_keys(&self, meta: &Meta) -> Result<(), Error> {
         self.masking.adopt(&meta.masking, &meta.previous)?;
         *self.sealer.write() = Arc::new(meta.sealer()?);
@@ -211,7 +220,7 @@ impl CommitCoordinator {
         (roster.members.clone(), self.epoch())
     }
 
-    /// Returns the membership epoch, which tells clients when to fetch the list of nodes again.
+    /// Returns the membership epoch, which changes whenever clients must fetch the list of nodes again.
     pub(crate) fn epoch(&self) -> u64 {
         self.epoch.load(Ordering::Acquire)
     }
@@ -227,7 +236,7 @@ impl CommitCoordinator {
         (self.addresses.read())(node).address
     }
 
-    /// Rebuilds the list of nodes that clients receive from the committed membership.
+    /// Rebuilds `roster.members`, the list of nodes that clients receive, from the committed registers.
     pub(crate) fn publish_members(&self) {
         let daemon = self.daemon_id();
         let (members, epoch) = {
@@ -251,7 +260,8 @@ impl CommitCoordinator {
         self.epoch.store(epoch, Ordering::Release);
     }
 
-    /// Commits a change, and applies it to all connected nodes.
+    /// Commits a change, and applies it to all connected nodes. A change without writes isn't committed, and
+    /// returns the current revision.
     pub(crate) fn commit(&self, change: Change) -> CommitResult {
         if change.writes.is_empty() {
             return Ok(self.read(Replica::revision));
@@ -283,9 +293,18 @@ impl CommitCoordinator {
         Err(contention_error().into())
     }
 
-    /// Commits the draft that `build` derives from the current registers, and returns the value that comes
-    /// with the draft. If a register that the draft writes has changed meanwhile, `build` is called again.
-    pub(crate) fn change_registers<T, E: From<Error>>(
+    /// Commits the draft that `build` derives from the current registers. If a register that the draft writes
+    /// has changed meanwhile, `build` is called again.
+    pub(crate) fn change_registers<E: From<Error>>(
+        &self,
+        mut build: impl FnMut(&Registers) -> Result<Draft, E>,
+    ) -> Result<(), E> {
+        self.change_registers_returning(|registers| Ok((build(registers)?, ())))
+    }
+
+    /// Like [`Self::change_registers`], but `build` also produces a value. Returns the value from the attempt
+    /// that was committed.
+    pub(crate) fn change_registers_returning<T, E: From<Error>>(
         &self,
         mut build: impl FnMut(&Registers) -> Result<(Draft, T), E>,
     ) -> Result<T, E> {
@@ -313,8 +332,8 @@ impl CommitCoordinator {
         let result = self.queue.submit(draft, store.batch_limit(), |drafts| self.commit_batch(drafts));
         let store_time = started_at.elapsed();
 
-        // For a logout, the node calls `sync_logout` instead, which waits only for the machines that may
-        // serve the ticket.
+        // A logout doesn't wait for all machines here. Its node calls `sync_logout` instead, which waits only
+        // for the machines that may serve the revoked ticket.
         if let Ok(revision) = result
             && !is_only_logout
         {
@@ -325,11 +344,11 @@ impl CommitCoordinator {
         result
     }
 
-    /// Waits until every node that may serve requests has `revision`. Nodes on other machines may still be
-    /// missing the logouts that follow the last other change.
+    /// Waits until every node that may serve requests has applied `revision`. If the latest changes are all
+    /// logouts, this doesn't wait for other machines to apply them.
     pub(crate) fn sync(&self, revision: Revision) {
         if self.is_shared() {
-            self.sync_including_logouts(revision.min(self.last_non_logout.load(Ordering::Acquire)));
+            self.sync_including_logouts(revision.min(self.last_non_logout_revision.load(Ordering::Acquire)));
         } else {
             self.sync_including_logouts(revision);
         }
@@ -337,16 +356,17 @@ impl CommitCoordinator {
 
     /// Waits until every node that may serve requests has all changes up to `revision`.
     pub(crate) fn sync_including_logouts(&self, revision: Revision) {
-        if self.synced.load(Ordering::Acquire) >= revision {
+        if self.synced_revision.load(Ordering::Acquire) >= revision {
             return;
         }
 
         match self.store().shared() {
             Some(shared) => shared.sync(revision),
-            // The committing thread holds this lock until it has replicated the revision to the local nodes.
+            // The committing thread holds this lock until it has replicated the revision to the local nodes,
+            // so acquiring the lock once is enough.
             None => drop(self.leader_state.lock()),
         }
-        self.synced.fetch_max(revision, Ordering::AcqRel);
+        self.synced_revision.fetch_max(revision, Ordering::AcqRel);
     }
 
     /// Commits `drafts` with one write to the store, and returns a result for each draft.
@@ -356,6 +376,7 @@ impl CommitCoordinator {
         let mut conflicts = 0;
 
         loop {
+            // The masking key may have been rotated since a node encrypted a draft's key material.
             let masking_keys = self.masking.ring();
             for draft in &mut drafts {
                 draft.remask(&masking_keys);
@@ -420,13 +441,15 @@ impl CommitCoordinator {
         let now = self.clock.now();
         if leader_state.next_sweep <= now {
             leader_state.next_sweep = now + SWEEP_INTERVAL_SECONDS;
-            batch
-                .sweep(committed.expired_revocations(now).map(RecordKey::Revocation).take(MAX_SWEPT_RECORDS));
+            batch.delete_expired(
+                committed.expired_revocations(now).map(RecordKey::Revocation).take(MAX_SWEPT_RECORDS),
+            );
         }
         (results, batch.seal())
     }
 
-    /// Logs that a batch wasn't committed, and replaces each successful result with `error`.
+    /// Replaces each successful result with `error`, and logs the failure unless another one was logged
+    /// recently.
     fn fail_batch(
         &self,
         leader_state: &mut LeaderState,
@@ -448,7 +471,7 @@ impl CommitCoordinator {
     pub(crate) fn apply(&self, leader_state: &mut LeaderState, batch: SealedBatch) {
         let revision = batch.revision;
         if !batch.has_only_logouts() {
-            self.last_non_logout.store(revision, Ordering::Release);
+            self.last_non_logout_revision.store(revision, Ordering::Release);
         }
         leader_state.fingerprint = batch.fingerprint;
 
@@ -475,9 +498,11 @@ impl CommitCoordinator {
         let common_update = if batch.per_node_keys.is_empty() { Some(Arc::new(update)) } else { None };
         self.replicate(leader_state, revision, common_update.as_ref());
 
+        // With a local store, all nodes now have the revision. With a shared store, `sync` must still wait
+        // for the other daemons, so only report this daemon's progress to them.
         match self.store().shared() {
             Some(shared) => shared.set_applied(revision),
-            None => self.synced.store(revision, Ordering::Release),
+            None => self.synced_revision.store(revision, Ordering::Release),
         }
     }
 }

@@ -1,5 +1,8 @@
 //! A draft is a change whose records are encoded, but not yet checked or encrypted. Each caller encodes its
-//! own draft before it enters the commit queue, which keeps that work off the queue's leader.
+//! own draft before it enters the commit queue, so the one thread that commits a whole batch has less to do.
+//!
+//! A draft can write *replicated records*, such as users and objects, of which every node has a copy. It can
+//! also write *registers*, which hold the cluster's counters and lists of nodes.
 
 use std::collections::HashMap;
 
@@ -23,12 +26,14 @@ pub(crate) struct Draft {
     pub(crate) writes: Vec<DraftWrite>,
     /// The records that the change depends on but doesn't write, each with its encoded and its decoded key.
     pub(crate) checks: Vec<(Vec<u8>, RecordKey, Expect)>,
+    /// Conditions on the users and objects as a whole, which must hold after the change.
     pub(crate) constraints: Vec<CommitConstraint>,
     /// The versions that registers must have for the change to commit. `None` means that the register must
     /// not exist.
     pub(crate) expected_versions: Vec<(Vec<u8>, Option<Revision>)>,
-    /// The stale records that the change replaces with their committed versions.
+    /// The records of which a node has an outdated (*stale*) version, and now receives the committed one.
     pub(crate) refreshed: Vec<(NodeId, RecordKey)>,
+    /// The size of the keys and the encrypted values in `writes`, in bytes.
     size: usize,
 }
 
@@ -96,14 +101,14 @@ impl Draft {
         self
     }
 
-    /// Makes the draft replace the given stale records with their committed versions.
+    /// Makes the draft send each of the given nodes the committed version of a record that is stale on it.
     pub(crate) fn refreshing(mut self, stale_records: impl IntoIterator<Item = (NodeId, RecordKey)>) -> Self {
         self.refreshed.extend(stale_records);
         self
     }
 
-    /// Re-encrypts any key material that a node has sealed under a previous masking key. That happens if the
-    /// masking key is rotated between the creation of a change and its commit.
+    /// Re-encrypts key material under the cluster's current masking key. This is needed if the masking key
+    /// was rotated after a node had built the change.
     pub(crate) fn remask(&mut self, masking_keys: &MaskingKeySet) {
         for write in &mut self.writes {
             if let Some(Write { record: Some(record), .. }) = &mut write.replicated
@@ -128,6 +133,7 @@ impl Draft {
     /// failing the whole batch.
     fn push(&mut self, write: DraftWrite) -> Result<(), Error> {
         let value_size = write.plain.as_ref().map_or(0, |plain| plain.len() + OVERHEAD);
+        // SoftHSM mode allows larger values than a cluster does.
         check_size("value", value_size, leniency::max_size(MAX_VALUE))?;
 
         self.size += write.key.len() + value_size;

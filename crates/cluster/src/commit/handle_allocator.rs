@@ -1,4 +1,5 @@
-//! Assigns handles to token objects. Handles are reserved in blocks, so that most of them need no commit.
+//! Assigns handles to token objects. Handles are reserved in blocks, so that most of them need no commit. The
+//! store holds the end of the last reserved block, in the register [`keys::HANDLES`].
 
 use strongroom_model::{Error, Handle, ReturnCode};
 
@@ -34,11 +35,11 @@ impl CommitCoordinator {
     pub(crate) fn fresh_handle(&self) -> Result<Handle, Error> {
         let mut allocator = self.handle_allocator.lock();
 
-        // A reservation must be durable before its first handle is used, or a crash could lead to a reused
-        // handle.
+        // Commit the next block's reservation before using its first handle. Otherwise the handle could be
+        // assigned again after a crash.
         if allocator.next == allocator.end {
-            *allocator = self.change_registers(|registers| {
-                let block = HandleAllocator::with_block(registers.handles)?;
+            *allocator = self.change_registers_returning(|registers| {
+                let block = HandleAllocator::with_block(registers.next_free_handle)?;
                 Ok::<_, Error>((Draft::set_register(keys::HANDLES, &block.end)?, block))
             })?;
         }
@@ -53,7 +54,7 @@ impl CommitCoordinator {
         // Other daemons may have assigned handles above this daemon's block, so only the register is a safe
         // bound.
         if self.is_shared() {
-            return self.registers.read().handles;
+            return self.registers.read().next_free_handle;
         }
         self.handle_allocator.lock().next
     }

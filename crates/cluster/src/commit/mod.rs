@@ -1,8 +1,8 @@
 //! The commit path, by which a change becomes durable.
 //!
 //! The calling thread encodes its change as a [`draft`], which waits in the [`queue`]. The [`coordinator`]
-//! checks and seals the waiting drafts as one [`batch`], writes the batch to the store, and replicates it to
-//! the nodes.
+//! checks and encrypts the waiting drafts as one [`batch`], writes the batch to the store, and replicates it
+//! to the nodes.
 
 pub(crate) mod batch;
 pub(crate) mod coordinator;

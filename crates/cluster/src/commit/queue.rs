@@ -64,7 +64,9 @@ impl Queue {
                 return Err(poisoned_error());
             }
             state.waiting.push_back((draft, Arc::clone(&waiter)));
-            !std::mem::replace(&mut state.has_leader, true)
+
+            let had_leader = std::mem::replace(&mut state.has_leader, true);
+            !had_leader
         };
 
         if is_leader || waiter.wait_for_leadership() {
@@ -83,19 +85,19 @@ impl Queue {
     /// Removes as many changes from the front of the queue as fit within `limit`, but at least one.
     fn take_batch(&self, limit: BatchLimit) -> (Vec<Draft>, Vec<Arc<Waiter>>) {
         let mut state = self.0.lock();
-        let mut count = 0;
-        let mut records = 0;
-        let mut bytes = 0;
+        let mut draft_count = 0;
+        let mut record_count = 0;
+        let mut size = 0;
 
         for (draft, _) in &state.waiting {
-            records += draft.len();
-            bytes += draft.size();
-            if count > 0 && (records > limit.records || bytes > limit.bytes) {
+            record_count += draft.len();
+            size += draft.size();
+            if draft_count > 0 && (record_count > limit.records || size > limit.bytes) {
                 break;
             }
-            count += 1;
+            draft_count += 1;
         }
-        state.waiting.drain(..count).unzip()
+        state.waiting.drain(..draft_count).unzip()
     }
 }
 
@@ -144,6 +146,7 @@ impl Waiter {
     fn result(&self) -> CommitResult {
         match &*self.stage.lock() {
             Stage::Done(result) => result.clone(),
+            // A result is missing only if `commit_batch` has returned too few, which is a bug.
             Stage::Waiting | Stage::Leading => Err(poisoned_error()),
         }
     }

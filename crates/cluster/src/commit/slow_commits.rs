@@ -1,4 +1,4 @@
-//! Records unusually slow commits, so that the console can show them.
+//! Records unusually slow commits, so that the daemon's web console can show them.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 /// The duration from which a commit counts as slow. A normal flush takes only a few milliseconds.
 const SLOW_THRESHOLD: Duration = Duration::from_millis(200);
-/// The maximum number of slow commits that are buffered. Further ones are dropped until the buffer is taken.
+/// The maximum number of buffered slow commits. Further ones are dropped until the buffer is emptied.
 const MAX_BUFFERED: usize = 100;
 
 /// The timing of one slow commit.
@@ -16,7 +16,7 @@ pub struct SlowCommit {
     pub begun: Instant,
     /// How long the change waited for earlier commits and for the store.
     pub for_store: Duration,
-    /// How long the change then waited until all nodes had it.
+    /// How long the change then waited until all nodes had applied it.
     pub for_nodes: Duration,
 }
 

@@ -1,8 +1,11 @@
 //! Applies the commits that other daemons make to a store in etcd.
 //!
 //! A background thread waits for those commits, applies them to this daemon's nodes, and reports the applied
-//! revision to the other daemons. A committing thread does the same when its commit conflicts with another
-//! daemon's.
+//! revision to the other daemons. A committing thread also applies them when its own commit conflicts with
+//! another daemon's.
+//!
+//! The background thread also sends *heartbeats* to etcd, which renew this daemon's *read lease*: the time
+//! for which the daemon may serve requests from its own state.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -24,12 +27,14 @@ use crate::replication::history::History;
 const EVENTS_TIMEOUT: Duration = Duration::from_millis(250);
 /// The delay after a failure to read other daemons' commits. It avoids a busy loop during an outage of etcd.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-/// How long a thread waits for the watch to deliver a commit that etcd is known to have. After half of this
-/// time, the thread reloads the whole store.
+/// How long a thread waits for etcd to deliver a commit that is known to exist. After half of this time, the
+/// thread reloads the whole store.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(4);
+/// The interval at which that thread checks for the commit. It must divide half of the timeout.
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The thread that applies other daemons' commits. Dropping the follower stops the thread and leaves the
-/// store, so that other daemons no longer wait for this one.
+/// The thread that applies other daemons' commits. Dropping the follower stops the thread and deregisters
+/// this daemon from the store, so that the commits of other daemons no longer wait for it.
 pub(crate) struct Follower {
     coordinator: Arc<CommitCoordinator>,
     should_stop: Arc<AtomicBool>,
@@ -42,7 +47,7 @@ impl Follower {
     pub(crate) fn start(coordinator: &Arc<CommitCoordinator>) -> Result<Option<Self>, ClusterError> {
         let store = coordinator.store();
         let Some(shared) = store.shared() else { return Ok(None) };
-        coordinator.follow(true);
+        coordinator.renew_read_lease();
         shared.compare_clocks()?;
 
         let should_stop = Arc::new(AtomicBool::new(false));
@@ -78,23 +83,30 @@ fn run(coordinator: &Weak<CommitCoordinator>, should_stop: &AtomicBool) {
             shared.wait(EVENTS_TIMEOUT);
         }
 
-        if !coordinator.follow(false) {
+        if !coordinator.follow() {
             thread::sleep(RETRY_DELAY);
         }
     }
 }
 
 impl CommitCoordinator {
-    /// Applies what other daemons have committed, and sends a heartbeat if one is scheduled. With
-    /// `force_heartbeat`, it first asks etcd for the latest revision. Returns `false` if some commits
-    /// couldn't be read.
-    pub(crate) fn follow(&self, force_heartbeat: bool) -> bool {
-        let store = self.store();
-        let Some(shared) = store.shared() else { return true };
-        if force_heartbeat {
-            shared.heartbeat(true);
-        }
+    /// Applies what other daemons have committed, and sends a heartbeat if one is scheduled. Returns `false`
+    /// if some commits couldn't be read.
+    pub(crate) fn follow(&self) -> bool {
+        self.store().shared().is_none_or(|shared| self.follow_store(shared))
+    }
 
+    /// Tries to renew the read lease right away, by querying etcd's latest revision and applying the commits
+    /// that have arrived. [`Self::has_lost_read_lease`] shows the result.
+    pub(crate) fn renew_read_lease(&self) {
+        if let Some(shared) = self.store().shared() {
+            shared.heartbeat_now();
+            self.follow_store(shared);
+        }
+    }
+
+    /// Does the work of [`Self::follow`] for a store that is known to be shared.
+    fn follow_store(&self, shared: &dyn SharedStore) -> bool {
         let mut is_up_to_date = true;
         if shared.has_events() {
             let mut leader_state = self.leader_state.lock();
@@ -105,13 +117,13 @@ impl CommitCoordinator {
         }
 
         self.exchange_node_states(shared);
-        shared.heartbeat(false);
+        shared.heartbeat_if_scheduled();
         is_up_to_date
     }
 
-    /// Returns whether this daemon's committed state may be missing commits of other daemons. Every request
-    /// calls this method.
-    pub(crate) fn is_stale(&self) -> bool {
+    /// Returns whether this daemon has no read lease, so that its state may be missing commits of other
+    /// daemons. A local store needs no lease. Every request calls this method, so it must be fast.
+    pub(crate) fn has_lost_read_lease(&self) -> bool {
         self.is_shared() && self.store().shared().is_some_and(|shared| !shared.is_current())
     }
 
@@ -123,7 +135,6 @@ impl CommitCoordinator {
         shared: &dyn SharedStore,
         target: Revision,
     ) -> Result<(), Error> {
-        let step = CATCH_UP_TIMEOUT / 8;
         let mut waited = Duration::ZERO;
 
         loop {
@@ -142,8 +153,8 @@ impl CommitCoordinator {
                 self.reload(leader_state, shared)?;
             }
 
-            shared.wait_for(target, step);
-            waited += step;
+            shared.wait_for(target, CATCH_UP_INTERVAL);
+            waited += CATCH_UP_INTERVAL;
         }
     }
 
@@ -162,8 +173,8 @@ impl CommitCoordinator {
         Ok(())
     }
 
-    /// Applies a commit of another daemon. Returns `false` if the commit can't be decrypted, or wouldn't lead
-    /// to the state that the other daemon had.
+    /// Applies a commit of another daemon, unless it has been applied already. Returns `false` if the commit
+    /// can't be decrypted, or if the resulting state would differ from the other daemon's.
     fn apply_remote_commit(&self, leader_state: &mut LeaderState, commit: Commit) -> bool {
         let decoded = {
             let committed = self.committed.read();
@@ -173,7 +184,8 @@ impl CommitCoordinator {
                 return true;
             }
 
-            // A new meta record can contain the masking key that the rest of the commit is sealed under.
+            // Adopt a new meta record first, because it holds the masking key. If the other daemon has
+            // rotated that key, the rest of the commit is encrypted under the new one.
             let meta_write = commit.writes.iter().find(|write| write.key == META);
             if let Some(value) = meta_write.and_then(|write| write.value.as_ref())
                 && self.adopt_remote_meta(leader_state, value).is_err()
@@ -246,14 +258,15 @@ impl CommitCoordinator {
 
         leader_state.fingerprint = fingerprint;
         leader_state.history = History::new(revision);
-        self.last_non_logout.store(revision, Ordering::Release);
+        self.last_non_logout_revision.store(revision, Ordering::Release);
         *self.committed.write() = Replica::load(revision, records);
         *self.stale_records.write() = stale_records;
         *self.registers.write() = registers;
 
         self.disconnect_removed_nodes();
         self.publish_members();
-        self.replicate(leader_state, revision, None);
+        let common_update = None;
+        self.replicate(leader_state, revision, common_update);
     }
 
     /// Disconnects the local nodes that another daemon has removed from the cluster.

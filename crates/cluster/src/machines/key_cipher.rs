@@ -7,9 +7,10 @@ use strongroom_store::etcd::KeyCipher;
 pub struct RecordKeyCipher(SealingKey);
 
 impl RecordKeyCipher {
-    /// Derives the cipher from `root`. All machines of an installation get the same cipher.
-    pub fn new(root: &SealingKey) -> Self {
-        Self(root.derive("record keys in etcd"))
+    /// Derives the cipher from `root_key`. Machines that share clusters also share that key, so they get the
+    /// same cipher.
+    pub fn new(root_key: &SealingKey) -> Self {
+        Self(root_key.derive("record keys in etcd"))
     }
 }
 
@@ -19,6 +20,7 @@ impl KeyCipher for RecordKeyCipher {
     }
 
     fn decrypt(&self, encrypted: &[u8]) -> Option<Vec<u8>> {
-        self.0.open(&[], encrypted).ok().map(|key| key.to_vec())
+        let associated_data = [];
+        self.0.open(&associated_data, encrypted).ok().map(|key| key.to_vec())
     }
 }

@@ -1,8 +1,11 @@
-//! Logouts in a cluster on several machines. A logout waits only for the machines that may serve its ticket.
+//! Logouts in a cluster on several machines.
 //!
-//! A ticket can be served by the machine that checked the password, and by the machines that have registered
-//! the program as a remote login (see `crates/store/src/etcd/remote_logins.rs`). Whether the other machines
-//! have the logout can't affect any of their responses, so nothing waits for them.
+//! A client proves its login with a *ticket*, and a logout is a committed change that revokes the ticket. The
+//! machine that checked the password serves the ticket right away. Any other machine first registers the
+//! client's program as a *remote login* (see `crates/store/src/etcd/remote_logins.rs`).
+//!
+//! A logout waits only for the machine that checked the password and for the registered machines. The others
+//! can't serve the ticket without first catching up, so they need not be waited for.
 
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
@@ -17,8 +20,8 @@ use crate::commit::draft::Draft;
 use crate::replication::link::ReplicationLink;
 
 impl CommitCoordinator {
-    /// Prepares the node behind `link` to serve a ticket: ensures that the node has all earlier logouts of
-    /// the ticket, and that later logouts wait for this daemon. Returns `false` if that can't be ensured, for
+    /// Prepares the node behind `link` to serve a ticket. Afterward, the node has applied any earlier logout
+    /// of the ticket, and later logouts wait for this daemon. Returns `false` if this can't be ensured, for
     /// example because etcd doesn't respond.
     ///
     /// `authorization` caches the result, which stays valid until the cluster moves to another store.
@@ -72,7 +75,8 @@ impl CommitCoordinator {
             }
         }
 
-        // The node may have been disconnected, or the daemon may have lost its read lease, during the wait.
+        // Check again after the wait. The node may have been disconnected meanwhile, or this daemon may no
+        // longer be sure that its state is current.
         if link.acked() < login.revision || !link.is_connected() || !shared.is_current() {
             return None;
         }
@@ -86,14 +90,15 @@ impl CommitCoordinator {
         );
     }
 
-    /// Waits until all nodes that may serve a ticket have the logout at `revision`. Pass [`Revision::MAX`] to
-    /// wait for the latest change.
+    /// Waits until all nodes that may serve a ticket have applied the logout at `revision`. Pass
+    /// [`Revision::MAX`] to wait for the latest change.
     pub(crate) fn sync_logout(&self, revision: Revision, origin: &TicketOrigin) {
         let revision = revision.min(self.read(Replica::revision));
-        if self.synced.load(Ordering::Acquire) >= revision {
+        if self.synced_revision.load(Ordering::Acquire) >= revision {
             return;
         }
 
+        // If the ticket doesn't name the machine that issued it, the logout must wait for all machines.
         if let Some(shared) = self.store().shared()
             && let Some(issuer) = origin.machine
         {

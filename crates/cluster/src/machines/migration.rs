@@ -1,5 +1,8 @@
 //! Moves a running cluster to another store, such as from the home directory into etcd. The nodes keep
 //! serving requests during the move, but changes wait until it is complete.
+//!
+//! The records are copied in their encrypted form. The target contains the marker [`RESTORING`] until the
+//! last commit, so an interrupted copy can't be mistaken for a cluster.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -7,7 +10,7 @@ use std::sync::Arc;
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::NodeId;
-use strongroom_node::state::Replica;
+use strongroom_node::state::{Replica, Revision};
 use strongroom_store::{SharedStore, Snapshot, Store, Write};
 
 use super::follower::Follower;
@@ -17,6 +20,9 @@ use crate::records::load::find_value;
 use crate::records::meta::OpenMeta;
 use crate::records::registers::Machine;
 use crate::{Cluster, ClusterError};
+
+/// The revision of the target store until the last commit of a copy sets it to the source's revision.
+const REVISION_WHILE_COPYING: Revision = 0;
 
 impl Cluster {
     /// Moves the cluster to the store `target`.
@@ -33,7 +39,7 @@ impl Cluster {
     pub fn move_to(
         &self,
         target: Arc<dyn Store>,
-        roots: &[&SealingKey],
+        root_keys: &[&SealingKey],
         before_last_commit: impl FnOnce() -> io::Result<()>,
     ) -> Result<(), ClusterError> {
         let coordinator = &self.coordinator;
@@ -47,18 +53,21 @@ impl Cluster {
             let mut leader_state = coordinator.leader_state.lock();
             let source = coordinator.store();
             if let Some(shared) = source.shared() {
-                coordinator.catch_up_with_others(&mut leader_state, shared, 0)?;
+                // Apply the commits that have already arrived. No revision is required, so nothing is
+                // awaited.
+                let min_revision = 0;
+                coordinator.catch_up_with_others(&mut leader_state, shared, min_revision)?;
                 self.check_no_remote_nodes(&own_nodes)?;
             }
 
-            copy_records(&source.load()?, &*target, roots, before_last_commit)?;
+            copy_records(&source.load()?, &*target, root_keys, before_last_commit)?;
             coordinator.replace_store(&target);
             if let Some(shared) = target.shared() {
                 shared.set_applied(coordinator.read(Replica::revision));
             }
         }
 
-        // Dropping the old follower makes this daemon leave the old store, which is no longer in use.
+        // Follow the new store. Dropping the old follower deregisters this daemon from the old store.
         let follower = Follower::start(coordinator)?;
         let old_follower = std::mem::replace(&mut *self.follower.lock(), follower);
         drop(old_follower);
@@ -75,22 +84,25 @@ impl Cluster {
         !snapshot.records.is_empty() && find_value(snapshot, RESTORING).is_none()
     }
 
-    /// Returns whether the records in `found` can be overwritten with a copy of `cluster`, because they are
-    /// at most the remains of an earlier copy of that cluster. `roots` are the current and the previous root
-    /// keys.
-    pub fn is_left_over(found: &Snapshot, cluster: &Snapshot, roots: &[&SealingKey]) -> bool {
-        let Some(found_meta) = find_value(found, META) else { return true };
-        if find_value(cluster, META) == Some(found_meta) {
+    /// Returns whether the `existing` content of a store may be overwritten with a copy of `source`. This is
+    /// the case if the store holds no cluster, or only an earlier copy of the same cluster. `root_keys` are
+    /// the current and the previous root keys.
+    pub fn is_left_over(existing: &Snapshot, source: &Snapshot, root_keys: &[&SealingKey]) -> bool {
+        // The meta record identifies a cluster, because it holds the serial number and the masking key.
+        let Some(existing_meta) = find_value(existing, META) else { return true };
+        if find_value(source, META) == Some(existing_meta) {
             return true;
         }
 
-        // A key rotation after an interrupted copy changes the meta record, but not the serial number in it.
-        !Self::is_complete(found)
-            && read_serial(found, roots).is_some_and(|serial| read_serial(cluster, roots) == Some(serial))
+        // A key rotation after an interrupted copy changes the source's meta record, so compare the serial
+        // numbers inside the records.
+        !Self::is_complete(existing)
+            && read_serial(existing, root_keys)
+                .is_some_and(|serial| read_serial(source, root_keys) == Some(serial))
     }
 
-    /// Commits this machine's register to the current store. The copy then includes the register from the
-    /// start, so other machines never see the cluster's nodes without their machine.
+    /// Commits the record that assigns `own_nodes` to this machine. The record goes into the current store,
+    /// so that the copy includes it, and other machines never see the nodes without their machine.
     fn register_machine(&self, target: &dyn SharedStore, own_nodes: &[NodeId]) -> Result<(), ClusterError> {
         let nodes = own_nodes.iter().map(|node| (*node, self.coordinator.address_of(*node))).collect();
         let machine = Machine { name: target.machine().to_owned(), nodes };
@@ -111,8 +123,8 @@ impl Cluster {
         )))
     }
 
-    /// Deletes the registers that only a cluster in etcd has, because earlier versions of Strongroom don't
-    /// know them.
+    /// Deletes the internal records that only a cluster in etcd needs, because earlier versions of Strongroom
+    /// would reject a local store that has them.
     fn delete_etcd_registers(&self) -> Result<(), ClusterError> {
         let versions = self.coordinator.registers.read().versions.clone();
         for key in versions.keys() {
@@ -124,21 +136,21 @@ impl Cluster {
     }
 }
 
-/// Returns the serial number in the meta record of `snapshot`, if one of the keys in `roots` decrypts that
-/// record.
-fn read_serial(snapshot: &Snapshot, roots: &[&SealingKey]) -> Option<String> {
-    Some(OpenMeta::open(roots, find_value(snapshot, META)?).ok()?.meta.serial)
+/// Returns the serial number in the meta record of `snapshot`, if one of the keys in `root_keys` decrypts
+/// that record.
+fn read_serial(snapshot: &Snapshot, root_keys: &[&SealingKey]) -> Option<String> {
+    Some(OpenMeta::open(root_keys, find_value(snapshot, META)?).ok()?.meta.serial)
 }
 
 /// Copies all records of `snapshot` into `target`, and verifies the copy by reading it back.
 fn copy_records(
     snapshot: &Snapshot,
     target: &dyn Store,
-    roots: &[&SealingKey],
+    root_keys: &[&SealingKey],
     before_last_commit: impl FnOnce() -> io::Result<()>,
 ) -> Result<(), ClusterError> {
     let existing = target.load()?;
-    if !Cluster::is_left_over(&existing, snapshot, roots) {
+    if !Cluster::is_left_over(&existing, snapshot, root_keys) {
         return Err(ClusterError::Exists);
     }
 
@@ -150,15 +162,16 @@ fn copy_records(
             first_commit.push(Write { key: key.clone(), value: None });
         }
     }
-    target.copy(existing.revision, first_commit, 0)?;
+    target.copy(existing.revision, first_commit, REVISION_WHILE_COPYING)?;
 
     let writes = snapshot.records.iter().cloned().map(|(key, value)| Write { key, value: Some(value) });
     for batch in target.batch_limit().split(writes) {
-        target.copy(0, batch, 0)?;
+        target.copy(REVISION_WHILE_COPYING, batch, REVISION_WHILE_COPYING)?;
     }
 
     before_last_commit().map_err(|error| ClusterError::Rejected(error.to_string()))?;
-    target.copy(0, vec![Write { key: RESTORING.to_owned(), value: None }], snapshot.revision)?;
+    let last_commit = vec![Write { key: RESTORING.to_owned(), value: None }];
+    target.copy(REVISION_WHILE_COPYING, last_commit, snapshot.revision)?;
 
     if target.load()? != *snapshot {
         let message = "the new store doesn't return what was written: nothing was changed";

@@ -1,4 +1,7 @@
 //! Decrypts another daemon's commit into a batch that can be applied like one of this daemon's own.
+//!
+//! Each commit contains the [`Fingerprint`] of all records after it. Recomputing that fingerprint shows that
+//! no write is missing. [`crate::records`] describes the kinds of records.
 
 use strongroom_model::NodeId;
 use strongroom_node::state::{RecordKey, Replica, Revision, Written};
@@ -12,8 +15,7 @@ use crate::records::registers::{InternalWrite, Registers};
 use crate::records::sealer::{Fingerprint, split_header};
 use crate::records::stale::StaleRecords;
 
-/// Decodes a commit against this daemon's committed state, which must be the state that the commit is based
-/// on.
+/// Decodes a commit. The fields must hold the state directly before that commit.
 pub(super) struct CommitDecoder<'a> {
     pub(super) reader: RecordReader<'a>,
     pub(super) committed: &'a Replica,
@@ -22,8 +24,8 @@ pub(super) struct CommitDecoder<'a> {
 }
 
 impl CommitDecoder<'_> {
-    /// Decrypts `commit`, and checks that it turns the current `fingerprint` into the one that the commit
-    /// contains.
+    /// Decrypts `commit`. Fails unless applying its writes to the current `fingerprint` yields the
+    /// fingerprint in the commit.
     pub(super) fn decode(
         &self,
         commit: Commit,
@@ -48,8 +50,9 @@ impl CommitDecoder<'_> {
             return Err(ClusterError::Rejected(format!("revision {} lacks records", commit.revision)));
         }
 
-        // A node that is connected here may have counted as disconnected on the other daemon. Such a node
-        // must keep its stale version of a written record.
+        // The other daemon may have considered one of the local nodes disconnected, and left it a stale
+        // (outdated) version of a written record. That node must not receive the write, so the record is
+        // looked up for each node separately.
         for write in &batch.writes {
             if self.stale_records.iter().any(|(_, key)| *key == write.key) {
                 batch.per_node_keys.push(write.key.clone());
@@ -98,13 +101,13 @@ impl CommitDecoder<'_> {
             return Ok(None);
         };
 
-        let (version, _, record) = self.reader.replicated_record(store_key, value)?;
-        batch.writes.push(Written { key, version, record: Some(record) });
-        Ok(Some(version))
+        let stored = self.reader.replicated_record(store_key, value)?;
+        batch.writes.push(Written { key, version: stored.version, record: Some(stored.record) });
+        Ok(Some(stored.version))
     }
 
-    /// Decodes the write of a stale record, the meta record or a register. The effect of a stale record on
-    /// its node is added to `batch`.
+    /// Decodes the write of an internal record: a stale record, the meta record or a register. For a stale
+    /// record, this also adds the change to `batch.stale_changes`.
     fn decode_internal_write(
         &self,
         batch: &mut SealedBatch,
@@ -116,8 +119,8 @@ impl CommitDecoder<'_> {
         if let Some((node, key)) = keys::decode_stale(store_key) {
             write.version = self.add_stale_change(batch, store_key, node, key, value)?;
         } else if store_key == META {
-            // This daemon may not have the root key that seals the record. Reading the version from the
-            // unencrypted header is safe, because the fingerprint authenticates it.
+            // Read only the version from the unencrypted header, because this daemon may not have the root
+            // key that encrypts the record. This is safe, because the fingerprint authenticates the version.
             write.version = value.and_then(|value| split_header(value).ok()).map(|(_, version, _)| version);
         } else if let Some(value) = value {
             let opened = self.reader.unseal(store_key, value)?;
@@ -127,7 +130,7 @@ impl CommitDecoder<'_> {
         Ok(write)
     }
 
-    /// Adds to `batch` that the record `key` becomes stale on `node`, or stops being stale if `value` is
+    /// Records in `batch` that the record `key` becomes stale on `node`, or stops being stale if `value` is
     /// `None`. Returns the version of the stale record.
     fn add_stale_change(
         &self,
@@ -137,9 +140,8 @@ impl CommitDecoder<'_> {
         key: RecordKey,
         value: Option<&[u8]>,
     ) -> Result<Option<Revision>, ClusterError> {
-        let decoded = value.map(|value| self.reader.stale_record(store_key, value)).transpose()?;
-        let (version, stale_record) =
-            decoded.map(|(version, _, _, stale_record)| (version, stale_record)).unzip();
+        let stored = value.map(|value| self.reader.stale_record(store_key, value)).transpose()?;
+        let (version, stale_record) = stored.map(|stored| (stored.version, stored.stale_record)).unzip();
 
         batch.stale_changes.push((node, key.clone(), stale_record));
         batch.per_node_keys.push(key);

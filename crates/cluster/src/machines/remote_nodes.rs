@@ -13,17 +13,18 @@ use strongroom_store::etcd::{DaemonId, OtherDaemon};
 use crate::commit::coordinator::CommitCoordinator;
 use crate::records::registers::Machine;
 
-/// The name under which a machine's node states are sealed. It takes the place of a record's key in the
-/// associated data.
+/// Node states are encrypted like a record, which is bound to its key and version. They aren't a record, so
+/// they use this fixed key and version.
 const NODE_STATES_KEY: &[u8] = b"nodes of a machine";
+const NODE_STATES_VERSION: u64 = 0;
 
 /// What this daemon knows about the nodes on other machines.
 #[derive(Default)]
 pub(crate) struct RemoteNodes {
     /// The number of other machines that have nodes.
-    machines: AtomicUsize,
+    machine_count: AtomicUsize,
     /// The number of other machines that have a connected node.
-    connected_machines: AtomicUsize,
+    connected_machine_count: AtomicUsize,
     state: RwLock<State>,
 }
 
@@ -41,18 +42,18 @@ struct State {
 }
 
 impl RemoteNodes {
-    /// Makes the next exchange encrypt and decrypt all states again, because the masking key may have
-    /// changed.
+    /// Makes the next exchange encrypt and decrypt all states again. Call this when the cluster's encryption
+    /// key may have changed.
     pub(crate) fn invalidate(&self) {
         let mut state = self.state.write();
         state.published = None;
         state.inputs = None;
     }
 
-    /// Discards everything that is known about other machines, because the cluster has moved to another
-    /// store.
+    /// Discards what is known about other machines. Call this when the cluster has moved to another store.
     pub(crate) fn clear(&self) {
-        self.machines.store(0, Ordering::Release);
+        // `connected_machine_count` needs no reset, because it is ignored while this count is 0.
+        self.machine_count.store(0, Ordering::Release);
         *self.state.write() = State::default();
     }
 }
@@ -60,11 +61,11 @@ impl RemoteNodes {
 impl CommitCoordinator {
     /// Returns the number of other machines that have a connected node, or `None` if no other machine has any
     /// nodes.
-    pub(crate) fn connected_machines(&self) -> Option<usize> {
-        if self.remote_nodes.machines.load(Ordering::Acquire) == 0 {
+    pub(crate) fn connected_machine_count(&self) -> Option<usize> {
+        if self.remote_nodes.machine_count.load(Ordering::Acquire) == 0 {
             return None;
         }
-        Some(self.remote_nodes.connected_machines.load(Ordering::Acquire))
+        Some(self.remote_nodes.connected_machine_count.load(Ordering::Acquire))
     }
 
     /// Returns whether another machine serves `node`.
@@ -74,7 +75,7 @@ impl CommitCoordinator {
         registers.machine_of(node).is_some_and(|(id, _)| Some(id) != own_id)
     }
 
-    /// Returns whether `node` is on another machine, and receives no changes there.
+    /// Returns whether `node` is on another machine, and doesn't receive changes.
     pub(crate) fn is_disconnected_remotely(&self, node: NodeId) -> bool {
         self.remote_nodes.state.read().disconnected.contains(&node)
     }
@@ -91,7 +92,7 @@ impl CommitCoordinator {
     pub(crate) fn exchange_node_states(&self, shared: &dyn SharedStore) {
         let local = self.local_node_states();
         if self.remote_nodes.state.read().published.as_ref() != Some(&local) {
-            shared.set_nodes(self.sealer().seal(NODE_STATES_KEY, 0, &write(&local)));
+            shared.set_nodes(self.sealer().seal(NODE_STATES_KEY, NODE_STATES_VERSION, &write(&local)));
             self.remote_nodes.state.write().published = Some(local);
         }
 
@@ -129,8 +130,8 @@ impl CommitCoordinator {
             }
         }
 
-        self.remote_nodes.machines.store(machine_count, Ordering::Release);
-        self.remote_nodes.connected_machines.store(connected_count, Ordering::Release);
+        self.remote_nodes.machine_count.store(machine_count, Ordering::Release);
+        self.remote_nodes.connected_machine_count.store(connected_count, Ordering::Release);
         let mut state = self.remote_nodes.state.write();
         state.disconnected = disconnected;
         state.logged_in = logged_in;
@@ -150,7 +151,8 @@ impl CommitCoordinator {
         let links = roster.links.clone();
         drop(roster);
 
-        // A node that is still being added isn't in the roster yet, and isn't reported as disconnected.
+        // Report only the nodes in `members` as disconnected. Any other node is still being added, and hasn't
+        // had a chance to connect.
         let own_nodes = self.registers.read().nodes_of(self.daemon_id());
         let disconnected = own_nodes
             .into_iter()

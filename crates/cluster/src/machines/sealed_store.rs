@@ -1,8 +1,8 @@
-//! Encrypts and authenticates another component's records, for a store that third parties can read and
-//! modify, such as one in etcd.
+//! A store wrapper that encrypts and authenticates records, because third parties can read and modify etcd.
+//! It protects the records that don't belong to a cluster, such as those of the emulated AWS APIs.
 //!
-//! Like a cluster's commits, each commit also writes a fingerprint of all records. The fingerprint reveals
-//! any record that was replaced, removed or added without the key.
+//! Each commit also writes a [`Fingerprint`] of all records, as a cluster's commits do. The fingerprint
+//! reveals any record that was replaced, removed or added without the encryption key.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use strongroom_store::{
 use crate::records::codec::Persistent;
 use crate::records::sealer::{Fingerprint, Opened, RecordSealer};
 
-/// The key of the record that holds the fingerprint. No component uses this key for its own records.
+/// The key of the record that holds the fingerprint. Users of the store must not write this key.
 const FINGERPRINT_KEY: &[u8] = &[0];
-/// The serial number for the [`RecordSealer`]. It can be a constant, because each store has its own
-/// encryption key.
+/// The serial number to which the [`RecordSealer`] binds each record. A constant is enough to keep records
+/// from being moved between stores, because each store has its own encryption key.
 const SERIAL: &str = "0000000000000000";
 
 /// A [`Store`] that wraps another store, and encrypts all records in it.
@@ -40,16 +40,17 @@ struct Index {
 }
 
 impl SealedStore {
-    /// Wraps `store`. The encryption key is derived from `root` and `name`, so each name has a different key.
-    pub fn new(store: Arc<dyn Store>, name: &'static str, root: &SealingKey) -> Self {
-        let key = root.derive(&format!("records of {name}"));
+    /// Wraps `store`. The encryption key is derived from `master_key` and `name`, so each name has a
+    /// different key.
+    pub fn new(store: Arc<dyn Store>, name: &'static str, master_key: &SealingKey) -> Self {
+        let key = master_key.derive(&format!("records of {name}"));
         Self { store, name, sealer: RecordSealer::new(SERIAL, &key), index: Mutex::default() }
     }
 
     /// Writes `content` into a store whose corrupt records have been discarded.
     ///
-    /// The fingerprint is written last, so the store counts as corrupt until it is complete. Other daemons
-    /// then reload the store.
+    /// The fingerprint is written last, so the store counts as corrupt until it is complete. The earlier
+    /// commits have no fingerprint, which makes other daemons reload the store.
     ///
     /// # Errors
     ///
@@ -58,6 +59,7 @@ impl SealedStore {
         let mut revision = self.store.load()?.revision;
         let mut fingerprint = Fingerprint::default();
 
+        // All records get one version, although they are written in several commits.
         let version = revision + 1;
         for (key, _) in &content.records {
             fingerprint.add(self.sealer.mac(key, version));
@@ -74,7 +76,7 @@ impl SealedStore {
         self.store.copy(revision, vec![write], final_revision)
     }
 
-    fn damaged(&self) -> StoreError {
+    fn corruption_error(&self) -> StoreError {
         StoreError::Damaged {
             file: "etcd".into(),
             what: format!("the records of {} were changed by another program, or are incomplete", self.name),
@@ -115,7 +117,7 @@ impl SealedStore {
     }
 
     /// Decrypts a commit of another daemon, and applies it to `index`. Returns `None` if the commit can't be
-    /// decrypted, or doesn't lead to the fingerprint that the other daemon wrote.
+    /// decrypted, or if the resulting fingerprint differs from the one that the other daemon wrote.
     fn open_commit(&self, index: &mut Index, commit: Commit) -> Option<Commit> {
         let mut writes = Vec::with_capacity(commit.writes.len());
         let mut stored_fingerprint = None;
@@ -137,14 +139,15 @@ impl SealedStore {
         Some(Commit { revision: commit.revision, writes })
     }
 
-    /// Returns the shared interface of the wrapped store.
+    /// Returns the shared interface of the wrapped store. Callers reach this type's [`SharedStore`] methods
+    /// through [`Store::shared`], which has checked that the interface exists.
     fn inner(&self) -> &dyn SharedStore {
         self.store.shared().expect("only `shared` gives access to this")
     }
 }
 
 impl Index {
-    /// Records a record's new version, or its deletion, in both the versions and the fingerprint.
+    /// Updates the versions and the fingerprint for a record's new `version`. `None` is a deletion.
     fn apply(&mut self, sealer: &RecordSealer, key: &[u8], version: Option<Revision>) {
         self.fingerprint.update(sealer, key, self.versions.get(key).copied(), version);
         self.set_version(key, version);
@@ -174,7 +177,7 @@ impl Store for SealedStore {
         let mut records = Vec::with_capacity(snapshot.records.len());
 
         for (key, value) in snapshot.records {
-            let opened = self.sealer.open(&key, &value).map_err(|_| self.damaged())?;
+            let opened = self.sealer.open(&key, &value).map_err(|_| self.corruption_error())?;
             if key == FINGERPRINT_KEY {
                 stored_fingerprint = Some(opened);
                 continue;
@@ -189,7 +192,7 @@ impl Store for SealedStore {
             None => snapshot.revision == 0 && records.is_empty(),
         };
         if !is_intact {
-            return Err(self.damaged());
+            return Err(self.corruption_error());
         }
 
         *self.index.lock() = index;
@@ -203,8 +206,8 @@ impl Store for SealedStore {
 
         let revision = base + changes.len() as u64;
         self.seal_and_commit(&changes.concat(), revision, |sealed| {
-            // All writes go into the last change. The empty changes before it make the revision advance as
-            // expected.
+            // Put all writes into the last change, because they are encrypted with its revision. The store
+            // advances its revision once per change, so the earlier changes are kept, but empty.
             let mut padded = vec![Vec::new(); changes.len() - 1];
             padded.push(sealed);
             self.store.commit(base, &padded)
@@ -258,8 +261,12 @@ impl SharedStore for SealedStore {
         self.inner().set_applied(revision);
     }
 
-    fn heartbeat(&self, force: bool) {
-        self.inner().heartbeat(force);
+    fn heartbeat_now(&self) {
+        self.inner().heartbeat_now();
+    }
+
+    fn heartbeat_if_scheduled(&self) {
+        self.inner().heartbeat_if_scheduled();
     }
 
     fn compare_clocks(&self) -> Result<(), StoreError> {
@@ -311,8 +318,8 @@ mod tests {
 
     #[test]
     fn records_come_back_and_changes_by_others_are_noticed() {
-        let (store, root) = (Arc::new(MemoryStore::default()), SealingKey::generate());
-        let open = || SealedStore::new(Arc::<MemoryStore>::clone(&store), "tests", &root);
+        let (store, master_key) = (Arc::new(MemoryStore::default()), SealingKey::generate());
+        let open = || SealedStore::new(Arc::<MemoryStore>::clone(&store), "tests", &master_key);
         let sealed = open();
         assert_eq!(sealed.load().unwrap(), Snapshot::default());
         sealed.commit(0, &[vec![put("a", Some("one"))], vec![put("b", Some("two"))]]).unwrap();

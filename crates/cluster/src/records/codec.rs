@@ -35,7 +35,7 @@ impl Persistent for Record {
     }
 }
 
-/// A register that holds one number, such as the number of starts or the next free handle.
+/// A counter, such as the number of starts or the next free handle.
 impl Persistent for u64 {
     fn encode(&self) -> Blob {
         write(&v2::Count(*self))
@@ -121,6 +121,7 @@ impl Persistent for Fingerprint {
     }
 }
 
+/// A node's outdated version of a record. `None` means that the node doesn't have the record at all.
 impl Persistent for StaleRecord {
     fn encode(&self) -> Blob {
         let version = self

@@ -1,16 +1,36 @@
 //! The keys of a cluster's records in the store. Each key starts with a letter for the kind of record,
-//! followed by whatever identifies the record within its kind.
+//! followed by whatever identifies the record within its kind. Numbers are big-endian.
+//!
+//! | key | record |
+//! |---|---|
+//! | `p` | the policy |
+//! | `i` | the TLS key and certificates |
+//! | `t` | the rules for client certificates |
+//! | `u`, role, name | a user |
+//! | `o`, handle | a token object |
+//! | `x`, client instance | a logout |
+//! | `q`, ID | a quorum token |
+//! | `f`, node, role, name | a node's count of a user's failed logins |
+//! | `l`, node, one of the keys above | a *stale record*: the outdated version that the node still has |
+//! | `m/`, name | metadata, including the *registers*, which hold counters and lists of nodes |
+//!
+//! The last two kinds are *internal*. All other records are *replicated* to the nodes.
 
 use strongroom_model::{Handle, NodeId, Role, UserName};
 use strongroom_node::state::RecordKey;
 use strongroom_store::etcd::DaemonId;
 use strongroom_wire::InstanceId;
 
+/// The first byte of the metadata keys, such as [`META`].
+pub(crate) const METADATA_LETTER: u8 = b'm';
+/// The first byte of the keys of stale records.
+pub(crate) const STALE_LETTER: u8 = b'l';
+
 /// The meta record, which holds the masking key and the properties that the cluster was created with.
 pub(crate) const META: &[u8] = b"m/meta";
 /// The register with the number of starts of the cluster and of its nodes.
-pub(crate) const BOOTS: &[u8] = b"m/boots";
-/// The register with the first handle for token objects that hasn't been reserved.
+pub(crate) const START_COUNT: &[u8] = b"m/boots";
+/// The register with the first token object handle that hasn't been reserved.
 pub(crate) const HANDLES: &[u8] = b"m/handles";
 /// The register with the list of nodes.
 pub(crate) const MEMBERS: &[u8] = b"m/members";
@@ -23,10 +43,11 @@ pub(crate) const RESTORING: &[u8] = b"m/restoring";
 /// The record with the fingerprint of all other records.
 pub(crate) const FINGERPRINT: &[u8] = b"m/state";
 
-/// Returns whether the record `key` changes even if applications only read from the cluster. Such records are
-/// written when the cluster starts, and at logouts.
+/// Returns whether the record `key` is written even if applications only read from the cluster. Starting the
+/// cluster and logging out write such records.
 pub fn is_bookkeeping(key: &[u8]) -> bool {
-    matches!(key, BOOTS | HANDLES | FINGERPRINT) || matches!(decode(key), Some(RecordKey::Revocation(_)))
+    matches!(key, START_COUNT | HANDLES | FINGERPRINT)
+        || matches!(decode(key), Some(RecordKey::Revocation(_)))
 }
 
 /// Returns whether `key` belongs to an internal record, which isn't replicated to the nodes.
@@ -35,7 +56,7 @@ pub(crate) fn is_internal(key: &[u8]) -> bool {
 }
 
 /// Returns whether a write of `key` can change the list of nodes that clients receive. The prefix covers
-/// [`MEMBERS`] and the machines' registers, and also [`META`].
+/// [`MEMBERS`] and the machines' registers. It also matches [`META`], which only causes a needless refresh.
 pub(crate) fn may_affect_members(key: &[u8]) -> bool {
     key.starts_with(b"m/m")
 }
@@ -109,11 +130,11 @@ pub(crate) fn decode_machine(bytes: &[u8]) -> Option<DaemonId> {
 }
 
 /// Describes the kind of record that a key belongs to, for error messages. The description never includes a
-/// name.
+/// user's name.
 pub(crate) fn describe(bytes: &[u8]) -> &'static str {
     match bytes {
         META => "the cluster's own record",
-        BOOTS => "the count of starts",
+        START_COUNT => "the count of starts",
         HANDLES => "the count of handles",
         MEMBERS => "the list of nodes",
         BACKUP => "the time of the last backup",
@@ -129,19 +150,19 @@ pub(crate) fn describe(bytes: &[u8]) -> &'static str {
         [b'f', ..] => "a node's count of wrong passwords",
         b"i" => "the record of the cluster's key and certificates",
         b"t" => "the record of the clients that are accepted",
-        [b'l', ..] => "the note of what a node missed",
+        [STALE_LETTER, ..] => "the note of what a node missed",
         _ => "a record of an unknown kind",
     }
 }
 
 /// Encodes the key under which a node's stale version of the record `key` is stored.
 pub(crate) fn encode_stale(node: NodeId, key: &RecordKey) -> Vec<u8> {
-    [b"l".as_slice(), &node.0.to_be_bytes(), &encode(key)].concat()
+    [[STALE_LETTER].as_slice(), &node.0.to_be_bytes(), &encode(key)].concat()
 }
 
 /// Decodes a result of [`encode_stale`]. Returns `None` for any other key.
 pub(crate) fn decode_stale(bytes: &[u8]) -> Option<(NodeId, RecordKey)> {
-    let [b'l', high, low, key @ ..] = bytes else { return None };
+    let [STALE_LETTER, high, low, key @ ..] = bytes else { return None };
     Some((NodeId(u16::from_be_bytes([*high, *low])), decode(key)?))
 }
 
@@ -179,7 +200,7 @@ mod tests {
         assert_eq!(decode_machine(MEMBERS), None);
         for bytes in [
             META,
-            BOOTS,
+            START_COUNT,
             HANDLES,
             MEMBERS,
             FINGERPRINT,

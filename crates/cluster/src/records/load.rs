@@ -1,4 +1,7 @@
 //! Decrypts and verifies a cluster's state from a snapshot of its store.
+//!
+//! A root key decrypts the *meta record*, which holds the *masking key*. That key decrypts all other records,
+//! which are then checked against the stored [`Fingerprint`]. The parent module describes their kinds.
 
 use std::sync::Arc;
 
@@ -9,13 +12,16 @@ use strongroom_node::state::{MaskingKeys, Record, RecordKey, Revision};
 use strongroom_store::Snapshot;
 
 use super::codec::Persistent;
-use super::keys::{self, BACKUP, BOOTS, FINGERPRINT, HANDLES, MEMBERS, META, RESTORING};
+use super::keys::{self, BACKUP, FINGERPRINT, HANDLES, MEMBERS, META, RESTORING, START_COUNT};
 use super::members::Members;
 use super::meta::OpenMeta;
 use super::registers::{InternalWrite, Registers};
 use super::sealer::{Fingerprint, Opened, RecordSealer, split_header};
 use super::stale::{StaleRecord, StaleRecords};
 use crate::ClusterError;
+
+/// The cluster's name in an error message if the meta record, which holds the name, can't be read.
+pub(super) const UNKNOWN_NAME: &str = "?";
 
 /// A cluster's decrypted state, together with the keys that protect it.
 pub(crate) struct Loaded {
@@ -35,26 +41,27 @@ pub(crate) struct Content {
     pub(crate) stale_records: StaleRecords,
 }
 
-/// Decrypts all records with one of the root keys in `roots`, and checks that they are exactly the records of
-/// the last commit.
-pub(crate) fn load(snapshot: &Snapshot, roots: &[&SealingKey]) -> Result<Loaded, ClusterError> {
+/// Decrypts all records with one of the `root_keys`, and checks that they are exactly the records that
+/// existed after the last commit.
+pub(crate) fn load(snapshot: &Snapshot, root_keys: &[&SealingKey]) -> Result<Loaded, ClusterError> {
     let is_new = snapshot.records.is_empty() && snapshot.revision == 0;
     if is_new || find_value(snapshot, RESTORING).is_some() {
         return Err(ClusterError::Empty);
     }
 
     let Some(stored_meta) = find_value(snapshot, META) else {
-        return Err(damaged("?", "its own record is missing"));
+        return Err(corruption_error(UNKNOWN_NAME, "its own record is missing"));
     };
-    let open_meta = OpenMeta::open(roots, stored_meta)?;
+    let open_meta = OpenMeta::open(root_keys, stored_meta)?;
     let meta = &open_meta.meta;
 
     let masking = Arc::new(MaskingKeys::new(SealingKey::from_bytes(meta.masking.clone())?));
+    // Add the previous keys, in case the masking key has been rotated.
     masking.adopt(&meta.masking, &meta.previous)?;
     let sealer = meta.sealer()?;
 
-    // A cluster from Strongroom's first version has no record with the list of nodes until that list first
-    // changes.
+    // Fall back to the nodes that the cluster was created with. A cluster from Strongroom's first version has
+    // no record with the list of nodes until that list first changes.
     let content = Content::read(snapshot, &meta.name, &sealer, Members::initial(meta))?;
     Ok(Loaded { open_meta, masking, sealer, content })
 }
@@ -92,14 +99,14 @@ impl Content {
             }
         }
 
-        let (version, fingerprint) = stored_fingerprint.ok_or_else(|| reader.missing(FINGERPRINT))?;
+        let (version, fingerprint) = stored_fingerprint.ok_or_else(|| reader.missing_error(FINGERPRINT))?;
         if version != snapshot.revision || fingerprint != content.fingerprint {
-            return Err(damaged(cluster_name, "records are missing, or were rolled back"));
+            return Err(corruption_error(cluster_name, "records are missing, or were rolled back"));
         }
 
-        for required in [BOOTS, HANDLES] {
+        for required in [START_COUNT, HANDLES] {
             if !content.registers.versions.contains_key(required) {
-                return Err(reader.missing(required));
+                return Err(reader.missing_error(required));
             }
         }
         Ok(content)
@@ -113,17 +120,20 @@ impl Content {
         value: &[u8],
     ) -> Result<(), ClusterError> {
         let version = match key {
-            META => split_header(value).map_err(|_| reader.wrong_kind(key))?.1,
-            [b'm', ..] => reader.load_register(key, value, &mut self.registers)?,
-            [b'l', ..] => {
-                let (version, node, record_key, stale_record) = reader.stale_record(key, value)?;
-                self.stale_records.set(node, record_key, Some(stale_record));
+            META => {
+                let (_, version, _) = split_header(value).map_err(|_| reader.wrong_kind_error(key))?;
                 version
             }
+            [keys::METADATA_LETTER, ..] => reader.load_register(key, value, &mut self.registers)?,
+            [keys::STALE_LETTER, ..] => {
+                let stored = reader.stale_record(key, value)?;
+                self.stale_records.set(stored.node, stored.key, Some(stored.stale_record));
+                stored.version
+            }
             _ => {
-                let (version, record_key, record) = reader.replicated_record(key, value)?;
-                self.records.push((record_key, version, record));
-                version
+                let stored = reader.replicated_record(key, value)?;
+                self.records.push((stored.key, stored.version, stored.record));
+                stored.version
             }
         };
 
@@ -135,6 +145,22 @@ impl Content {
     }
 }
 
+/// A decrypted record of which every node has a copy.
+pub(crate) struct StoredRecord {
+    pub(crate) key: RecordKey,
+    pub(crate) version: Revision,
+    pub(crate) record: Record,
+}
+
+/// A decrypted stale record: the outdated version of the record `key` that `node` still has.
+pub(crate) struct StoredStaleRecord {
+    pub(crate) node: NodeId,
+    pub(crate) key: RecordKey,
+    /// The revision that stored the stale record. The revision of the outdated version is in `stale_record`.
+    pub(crate) version: Revision,
+    pub(crate) stale_record: StaleRecord,
+}
+
 /// Decrypts individual records, and reports failures as errors that name the cluster and the kind of record.
 pub(crate) struct RecordReader<'a> {
     pub(crate) cluster_name: &'a str,
@@ -142,32 +168,31 @@ pub(crate) struct RecordReader<'a> {
 }
 
 impl RecordReader<'_> {
-    /// Decrypts a replicated record. Returns its version, its decoded key and its content.
+    /// Decrypts a replicated record, and checks that it has the right kind for its key.
     pub(crate) fn replicated_record(
         &self,
         store_key: &[u8],
         value: &[u8],
-    ) -> Result<(Revision, RecordKey, Record), ClusterError> {
+    ) -> Result<StoredRecord, ClusterError> {
         let (version, record) = self.decode::<Record>(store_key, value)?;
         match keys::decode(store_key) {
-            Some(key) if record.fits(&key) => Ok((version, key, record)),
-            _ => Err(self.wrong_kind(store_key)),
+            Some(key) if record.fits(&key) => Ok(StoredRecord { key, version, record }),
+            _ => Err(self.wrong_kind_error(store_key)),
         }
     }
 
-    /// Decrypts a stale record. Returns its version, the node that has it, the key of the outdated record,
-    /// and the node's version of that record.
+    /// Decrypts a stale record, and checks that it has the right kind for its key.
     pub(crate) fn stale_record(
         &self,
         store_key: &[u8],
         value: &[u8],
-    ) -> Result<(Revision, NodeId, RecordKey, StaleRecord), ClusterError> {
+    ) -> Result<StoredStaleRecord, ClusterError> {
         let (version, stale_record) = self.decode::<StaleRecord>(store_key, value)?;
         match keys::decode_stale(store_key) {
             Some((node, key)) if stale_record.as_ref().is_none_or(|(_, record)| record.fits(&key)) => {
-                Ok((version, node, key, stale_record))
+                Ok(StoredStaleRecord { node, key, version, stale_record })
             }
-            _ => Err(self.wrong_kind(store_key)),
+            _ => Err(self.wrong_kind_error(store_key)),
         }
     }
 
@@ -178,14 +203,14 @@ impl RecordReader<'_> {
         value: &[u8],
         registers: &mut Registers,
     ) -> Result<Revision, ClusterError> {
-        if !matches!(key, BACKUP | BOOTS | HANDLES | MEMBERS) && keys::decode_machine(key).is_none() {
-            return Err(self.wrong_kind(key));
+        if !matches!(key, BACKUP | START_COUNT | HANDLES | MEMBERS) && keys::decode_machine(key).is_none() {
+            return Err(self.wrong_kind_error(key));
         }
 
         let Opened { version, format, plain } = self.unseal(key, value)?;
         let write =
             InternalWrite { key: key.to_owned(), version: Some(version), content: Some((format, plain)) };
-        registers.apply(&write).map_err(|_| self.undecodable(key))?;
+        registers.apply(&write).map_err(|_| self.undecodable_error(key))?;
         Ok(version)
     }
 
@@ -196,7 +221,7 @@ impl RecordReader<'_> {
         value: &[u8],
     ) -> Result<(Revision, T), ClusterError> {
         let Opened { version, format, plain } = self.unseal(key, value)?;
-        let content = T::decode(format, &plain).map_err(|_| self.undecodable(key))?;
+        let content = T::decode(format, &plain).map_err(|_| self.undecodable_error(key))?;
         Ok((version, content))
     }
 
@@ -210,23 +235,23 @@ impl RecordReader<'_> {
         })
     }
 
-    fn missing(&self, key: &[u8]) -> ClusterError {
+    fn missing_error(&self, key: &[u8]) -> ClusterError {
         self.record_error(key, "is missing")
     }
 
-    fn wrong_kind(&self, key: &[u8]) -> ClusterError {
+    fn wrong_kind_error(&self, key: &[u8]) -> ClusterError {
         self.record_error(key, "has the wrong kind for its key")
     }
 
-    fn undecodable(&self, key: &[u8]) -> ClusterError {
+    fn undecodable_error(&self, key: &[u8]) -> ClusterError {
         self.record_error(key, "can't be read")
     }
 
     fn record_error(&self, key: &[u8], problem: &str) -> ClusterError {
-        damaged(self.cluster_name, &format!("{} {problem}", keys::describe(key)))
+        corruption_error(self.cluster_name, &format!("{} {problem}", keys::describe(key)))
     }
 }
 
-fn damaged(cluster: &str, what: &str) -> ClusterError {
+fn corruption_error(cluster: &str, what: &str) -> ClusterError {
     ClusterError::Damaged { cluster: cluster.to_owned(), what: what.to_owned() }
 }

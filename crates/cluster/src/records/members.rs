@@ -5,13 +5,13 @@ use strongroom_model::{Handle, NodeId, limits};
 use super::meta::Meta;
 use crate::ClusterError;
 
-/// The highest node number. The handle of a session object contains its node's number, and can't hold a
+/// The highest node number. The handle of a session object contains its node's number, and has no bits for a
 /// higher one.
 const MAX_NODE_NUMBER: u16 = Handle::MAX_NODE_ID;
 
-/// Checks that `nodes` new nodes can get consecutive numbers starting at `first`.
-pub(crate) fn check_node_numbers(cluster: &str, first: u16, nodes: u16) -> Result<(), ClusterError> {
-    if u32::from(first) + u32::from(nodes) <= u32::from(MAX_NODE_NUMBER) + 1 {
+/// Checks that `count` new nodes can get consecutive numbers starting at `first`.
+pub(crate) fn check_node_numbers(cluster: &str, first: u16, count: u16) -> Result<(), ClusterError> {
+    if u32::from(first) + u32::from(count) <= u32::from(MAX_NODE_NUMBER) + 1 {
         return Ok(());
     }
     Err(ClusterError::Options(format!(
@@ -27,7 +27,7 @@ pub(crate) struct Members {
     /// The number that the next new node gets. Numbers are never reused, even after a removal, because the
     /// handles of session objects contain the number of their node.
     pub(crate) next: u16,
-    /// The membership epoch, which increases whenever clients must fetch the list again.
+    /// The version of the list. It increases whenever clients must fetch the list again.
     pub(crate) epoch: u64,
     /// Whether the cluster is hidden from applications, so that it gets no PKCS#11 slot.
     pub(crate) is_hidden: bool,
@@ -41,7 +41,7 @@ impl Members {
     }
 
     /// Returns the number that the next new node gets.
-    pub(crate) const fn next(&self) -> NodeId {
+    pub(crate) const fn next_node(&self) -> NodeId {
         NodeId(self.next)
     }
 
@@ -60,7 +60,7 @@ impl Members {
             )));
         }
 
-        let node = self.next();
+        let node = self.next_node();
         let mut members = Self { next: self.next + 1, epoch: self.epoch + 1, ..self.clone() };
         members.nodes.push(node);
         Ok((members, node))

@@ -1,4 +1,5 @@
-//! The cluster's *registers*: internal records with its counters, its list of nodes and its machines.
+//! The cluster's *registers*: the records with its counters, its list of nodes and its machines. They are
+//! *internal*, which means that they aren't replicated to the nodes.
 //!
 //! Several daemons can change the registers. So each change is computed from their current values, and
 //! computed again if another change comes first. See
@@ -13,18 +14,19 @@ use strongroom_store::SharedStore;
 use strongroom_store::etcd::DaemonId;
 
 use super::codec::Persistent;
-use super::keys::{self, BACKUP, BOOTS, HANDLES, MEMBERS};
+use super::keys::{self, BACKUP, HANDLES, MEMBERS, START_COUNT};
 use super::members::Members;
 
 /// The current values of all registers.
 #[derive(Clone, Debug)]
 pub(crate) struct Registers {
-    /// The version of each internal record, by its key. This includes the meta record and the stale records.
+    /// The revision that last wrote each internal record, by its key. This also covers the internal records
+    /// that aren't registers: the [`meta`](super::meta) record and the [`stale`](super::stale) records.
     pub(crate) versions: HashMap<Vec<u8>, Revision>,
-    /// The number of starts so far, of the whole cluster and of single nodes.
-    pub(crate) boots: u64,
-    /// The first handle for token objects that no daemon has reserved.
-    pub(crate) handles: u64,
+    /// How many times the cluster has been opened, or one of its nodes has been started separately.
+    pub(crate) start_count: u64,
+    /// The first token object handle that no daemon has reserved.
+    pub(crate) next_free_handle: u64,
     pub(crate) members: Members,
     /// The time of the last scheduled backup, in seconds since 1970. Only a cluster in etcd records it.
     pub(crate) last_backup: u64,
@@ -47,8 +49,8 @@ pub(crate) struct InternalWrite {
     pub(crate) key: Vec<u8>,
     /// The record's new version, or `None` if the record is deleted.
     pub(crate) version: Option<Revision>,
-    /// The format and the new content of a register. It is `None` for a deletion, and for records that aren't
-    /// registers.
+    /// The record format and the new, encoded value of a register. It is `None` for a deletion, and for
+    /// records that aren't registers.
     pub(crate) content: Option<(u8, Blob)>,
 }
 
@@ -65,15 +67,15 @@ impl Registers {
     pub(crate) fn new(members: Members) -> Self {
         Self {
             versions: HashMap::new(),
-            boots: 0,
-            handles: 0,
+            start_count: 0,
+            next_free_handle: 0,
             members,
             last_backup: 0,
             machines: BTreeMap::new(),
         }
     }
 
-    /// Records the new version of an internal record, and its new value if the record is a register.
+    /// Applies a write: updates the record's version, and also its value if the record is a register.
     ///
     /// # Errors
     ///
@@ -97,8 +99,8 @@ impl Registers {
 
         let Some((format, plain)) = content else { return Ok(()) };
         match key.as_slice() {
-            BOOTS => self.boots = u64::decode(*format, plain)?,
-            HANDLES => self.handles = u64::decode(*format, plain)?,
+            START_COUNT => self.start_count = u64::decode(*format, plain)?,
+            HANDLES => self.next_free_handle = u64::decode(*format, plain)?,
             BACKUP => self.last_backup = u64::decode(*format, plain)?,
             MEMBERS => self.members = Members::decode(*format, plain)?,
             _ => {}
@@ -109,16 +111,16 @@ impl Registers {
     /// Encodes the current value of the register `key`, or returns `None` if there is no such register.
     pub(crate) fn encode(&self, key: &[u8]) -> Option<Blob> {
         Some(match key {
-            BOOTS => self.boots.encode(),
-            HANDLES => self.handles.encode(),
+            START_COUNT => self.start_count.encode(),
+            HANDLES => self.next_free_handle.encode(),
             BACKUP => self.last_backup.encode(),
             MEMBERS => self.members.encode(),
             _ => self.machines.get(&keys::decode_machine(key)?)?.encode(),
         })
     }
 
-    /// Returns a copy of the machine on which `daemon` runs, or a machine without nodes if it isn't
-    /// registered yet.
+    /// Returns a copy of the machine on which `daemon` runs. If the daemon isn't registered yet, the result
+    /// has no name and no nodes.
     pub(crate) fn machine(&self, daemon: DaemonId) -> Machine {
         self.machines.get(&daemon).cloned().unwrap_or_default()
     }

@@ -1,12 +1,13 @@
-//! Encrypts a cluster's records, and binds each record to its cluster, its key and its version.
+//! *Seals* a cluster's records: encrypts them, and binds each record to its cluster, its key and its version.
+//! A record's version is the revision that last wrote it.
 //!
 //! ```text
 //! format (1) | version (8, little-endian) | ciphertext
 //! ```
 //!
-//! The encryption key is derived from the cluster's masking key. The associated data consists of the format
-//! (except in format 1), the cluster's serial number, the record's version and the record's key. So a record
-//! that was moved, modified or copied from another cluster fails to decrypt.
+//! The encryption key is derived from the cluster's *masking key*, its top-level secret. The associated data
+//! consists of the format (except in format 1), the cluster's serial number, the record's version and the
+//! record's key. So a record that was moved, modified or copied from another cluster fails to decrypt.
 //!
 //! An older version of a record, put back under its own key, would still decrypt. To detect that, every
 //! commit also writes a [`Fingerprint`] of all records, which reveals any record that was replaced, removed
@@ -45,18 +46,18 @@ pub(crate) struct RecordSealer {
 }
 
 impl RecordSealer {
-    pub(crate) fn new(serial: &str, masking: &SealingKey) -> Self {
+    pub(crate) fn new(serial: &str, masking_key: &SealingKey) -> Self {
         Self {
             serial: serial.to_owned(),
-            encryption_key: masking.derive(RECORD_KEY_LABEL),
+            encryption_key: masking_key.derive(RECORD_KEY_LABEL),
             previous_keys: Vec::new(),
-            mac_key: masking.derive("cluster fingerprint").to_bytes(),
+            mac_key: masking_key.derive("cluster fingerprint").to_bytes(),
         }
     }
 
     /// Lets [`Self::open`] also decrypt records that were sealed under a previous masking key.
-    pub(crate) fn add_previous_key(&mut self, masking: &SealingKey) {
-        self.previous_keys.push(masking.derive(RECORD_KEY_LABEL));
+    pub(crate) fn add_previous_key(&mut self, masking_key: &SealingKey) {
+        self.previous_keys.push(masking_key.derive(RECORD_KEY_LABEL));
     }
 
     /// Encrypts a record, and returns the value for the store.
@@ -116,8 +117,8 @@ pub(crate) fn split_header(value: &[u8]) -> Result<(u8, Revision, &[u8]), Unread
     }
 }
 
-/// Returns the bytes with which the format appears in the associated data. Format 1 didn't authenticate the
-/// format.
+/// Returns the bytes that represent `format` in the associated data. They are empty for format 1, whose
+/// associated data doesn't include the format.
 pub(crate) fn authenticated_format(format: &u8) -> &[u8] {
     if *format == 1 { &[] } else { std::slice::from_ref(format) }
 }
@@ -148,8 +149,8 @@ impl Fingerprint {
         self.xor(mac);
     }
 
-    /// Accounts for a change of the record `key` from the `old` to the `new` version. `None` means that the
-    /// record doesn't exist before or after the change.
+    /// Accounts for a change of the record `key` from the `old` to the `new` version. `old` is `None` if the
+    /// record is created, and `new` is `None` if it is deleted.
     pub(crate) fn update(
         &mut self,
         sealer: &RecordSealer,

@@ -1,9 +1,10 @@
-//! Tracks the changes to users and policy that nodes have missed, which the `cloudhsm` profile emulates.
+//! Tracks the changes to users and policy that nodes have missed.
 //!
-//! With that profile, a node that was disconnected doesn't catch up on such a change by itself. So the commit
-//! of the change also stores the version that the node still has, as a *stale record*. A node's state is the
-//! committed state overlaid with its stale records, even after a restart. A stale record is deleted when a
-//! later change to the same record reaches the node, or by `strongroom user replicate`.
+//! With the `cloudhsm` profile, a node that was disconnected doesn't catch up on such a change by itself, as
+//! in AWS CloudHSM. So the commit of the change also stores the version that the node still has, as a *stale
+//! record*. A node's state is the committed state overlaid with its stale records, even after a restart. A
+//! stale record is deleted when a later change to the same record reaches the node, or by `strongroom user
+//! replicate`.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,8 @@ pub(crate) type StaleRecord = Option<(Revision, Record)>;
 pub(crate) struct StaleRecords(BTreeMap<NodeId, BTreeMap<RecordKey, StaleRecord>>);
 
 impl StaleRecords {
-    /// Sets a node's stale version of the record `key`. `None` means that the node has the committed version.
+    /// Sets a node's stale version of the record `key`. `None` removes it, so that the node has the committed
+    /// version. `Some(None)` means that the node has missed the record's creation.
     pub(crate) fn set(&mut self, node: NodeId, key: RecordKey, stale_record: Option<StaleRecord>) {
         if let Some(stale_record) = stale_record {
             self.0.entry(node).or_default().insert(key, stale_record);

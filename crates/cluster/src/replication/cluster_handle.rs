@@ -1,4 +1,7 @@
 //! The interface through which a node commits changes and queries its cluster.
+//!
+//! A record is *stale* on a node if the node has missed a change to it, and keeps the outdated version until
+//! an operator intervenes (see [`crate::records::stale`]).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,7 +27,7 @@ impl NodeClusterHandle {
         Arc::new(Self { coordinator, link })
     }
 
-    /// Tries once to reconnect a disconnected node. If that fails, the error says why the node is
+    /// Tries once to reconnect a disconnected node. If that fails, the error explains why the node is
     /// disconnected.
     fn reconnect(&self) -> Result<(), Error> {
         if self.coordinator.reconnect(&self.link) {
@@ -47,9 +50,10 @@ impl NodeClusterHandle {
     }
 
     /// Returns the error for a change that conflicted. If the change depends on a record that is stale on
-    /// this node, a retry would conflict again, so the change fails permanently.
+    /// this node, a retry would conflict again, so the error is [`CommitError::Failed`] instead.
     fn conflict_error(&self, mut dependencies: Vec<(RecordKey, Expect)>) -> CommitError {
-        // A record that only had to exist, and does exist, can't have caused the conflict.
+        // Ignore each record that only had to exist, and does exist, because it can't have caused the
+        // conflict.
         self.coordinator.read(|state| {
             dependencies.retain(|(key, expect)| *expect != Expect::Present || state.version(key).is_none());
         });
@@ -62,8 +66,8 @@ impl NodeClusterHandle {
     }
 }
 
-/// Returns the records that `change` writes or checks and that can be stale on a node, each with its
-/// expectation.
+/// Returns the records that `change` writes or checks, limited to the kinds that can become stale. Each comes
+/// with the version that the change expects.
 fn possibly_stale_dependencies(change: &Change) -> Vec<(RecordKey, Expect)> {
     let written = change.writes.iter().map(|write| (&write.key, write.expect));
     let checked = change.checks.iter().map(|(key, expect)| (key, *expect));
@@ -77,8 +81,8 @@ fn possibly_stale_dependencies(change: &Change) -> Vec<(RecordKey, Expect)> {
 impl ClusterHandle for NodeClusterHandle {
     fn commit(&self, change: Change) -> Result<Revision, CommitError> {
         if !self.is_connected() {
-            // Even if reconnecting succeeds, the node built the change from an outdated replica, and must
-            // rebuild it.
+            // Report a conflict even if reconnecting succeeds. The node has built the change from an outdated
+            // state, and a conflict makes it build the change again.
             self.reconnect().map_err(CommitError::Failed)?;
             return Err(CommitError::Conflict);
         }
@@ -108,7 +112,7 @@ impl ClusterHandle for NodeClusterHandle {
     }
 
     fn is_connected(&self) -> bool {
-        self.link.is_connected() && !self.coordinator.is_stale()
+        self.link.is_connected() && !self.coordinator.has_lost_read_lease()
     }
 
     fn has_disconnected_nodes(&self) -> bool {
@@ -116,7 +120,7 @@ impl ClusterHandle for NodeClusterHandle {
     }
 
     fn synced_revision(&self) -> Revision {
-        self.coordinator.synced.load(Ordering::Acquire)
+        self.coordinator.synced_revision.load(Ordering::Acquire)
     }
 
     fn sync(&self, revision: Revision) {

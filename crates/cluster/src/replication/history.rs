@@ -1,5 +1,4 @@
-//! Remembers which records were written recently, so that a reconnecting node receives only what it has
-//! missed.
+//! Tracks which records were written recently, so that a reconnecting node receives only what it has missed.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -8,7 +7,7 @@ use strongroom_node::state::{RecordKey, Revision};
 /// The maximum number of keys in the history. A node that has missed more receives the complete state.
 const MAX_KEYS: usize = 65_536;
 
-/// The keys of the records that the most recent batches wrote.
+/// The keys of the records that the most recent commits wrote. Each commit is a batch of changes.
 #[derive(Debug)]
 pub(crate) struct History {
     /// The revision before the oldest batch in the history.
@@ -39,7 +38,7 @@ impl History {
     }
 
     /// Returns the keys that were written after `revision`, or `None` if the history doesn't reach back that
-    /// far.
+    /// far. If `revision` lies within a batch, the result includes all keys of that batch.
     pub(crate) fn since(&self, revision: Revision) -> Option<BTreeSet<&RecordKey>> {
         if revision < self.start {
             return None;

@@ -10,7 +10,7 @@ use strongroom_node::state::{Replica, Revision, Update};
 
 /// The coordinator's connection to one running node. Each start of the node creates a new link.
 ///
-/// The node counts as connected unless it is cut, unresponsive or stopped.
+/// The node is *reachable* unless it is cut or stopped. It is *connected* if it is also responsive.
 #[derive(Debug)]
 pub(crate) struct ReplicationLink {
     id: NodeId,
@@ -18,24 +18,24 @@ pub(crate) struct ReplicationLink {
     node: OnceLock<Weak<Node>>,
     /// The last revision that the node has acknowledged.
     acked: AtomicU64,
-    /// Set while `strongroom fault node cut` disconnects the node.
-    cut: AtomicBool,
+    /// Set while an injected fault (`strongroom fault node cut`) disconnects the node.
+    is_cut: AtomicBool,
     /// Set if the node didn't acknowledge the last update.
-    unresponsive: AtomicBool,
+    is_unresponsive: AtomicBool,
     /// Set once the node has been stopped or removed.
-    stopped: AtomicBool,
+    is_stopped: AtomicBool,
 }
 
 impl ReplicationLink {
     /// Creates the link to a node whose initial replica has `revision`.
-    pub(crate) fn new(id: NodeId, revision: Revision, cut: bool) -> Arc<Self> {
+    pub(crate) fn new(id: NodeId, revision: Revision, is_cut: bool) -> Arc<Self> {
         Arc::new(Self {
             id,
             node: OnceLock::new(),
             acked: AtomicU64::new(revision),
-            cut: AtomicBool::new(cut),
-            unresponsive: AtomicBool::new(false),
-            stopped: AtomicBool::new(false),
+            is_cut: AtomicBool::new(is_cut),
+            is_unresponsive: AtomicBool::new(false),
+            is_stopped: AtomicBool::new(false),
         })
     }
 
@@ -51,34 +51,34 @@ impl ReplicationLink {
     /// Returns whether updates are delivered to the node, which is the case unless the node is cut or
     /// stopped.
     pub(crate) fn is_reachable(&self) -> bool {
-        !self.cut.load(Ordering::Acquire) && !self.stopped.load(Ordering::Acquire)
+        !self.is_cut.load(Ordering::Acquire) && !self.is_stopped.load(Ordering::Acquire)
     }
 
     /// Returns whether the node has all committed changes, or will have them before the current commit
     /// returns.
     pub(crate) fn is_connected(&self) -> bool {
-        self.is_reachable() && !self.unresponsive.load(Ordering::Acquire)
+        self.is_reachable() && !self.is_unresponsive.load(Ordering::Acquire)
     }
 
     #[cfg(any(test, feature = "simulator"))]
     pub(crate) fn is_cut(&self) -> bool {
-        self.cut.load(Ordering::Acquire)
+        self.is_cut.load(Ordering::Acquire)
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
-        self.stopped.load(Ordering::Acquire)
+        self.is_stopped.load(Ordering::Acquire)
     }
 
-    pub(crate) fn set_cut(&self, cut: bool) {
-        self.cut.store(cut, Ordering::Release);
+    pub(crate) fn set_cut(&self, is_cut: bool) {
+        self.is_cut.store(is_cut, Ordering::Release);
     }
 
-    pub(crate) fn set_unresponsive(&self, unresponsive: bool) {
-        self.unresponsive.store(unresponsive, Ordering::Release);
+    pub(crate) fn set_unresponsive(&self, is_unresponsive: bool) {
+        self.is_unresponsive.store(is_unresponsive, Ordering::Release);
     }
 
     pub(crate) fn set_stopped(&self) {
-        self.stopped.store(true, Ordering::Release);
+        self.is_stopped.store(true, Ordering::Release);
     }
 
     /// Returns the last revision that the node has acknowledged.
@@ -101,7 +101,7 @@ impl ReplicationLink {
     }
 
     /// Returns the users who are logged in on the node. Only the `cloudhsm` profile needs this list, so it is
-    /// empty for other profiles.
+    /// empty with other profiles.
     pub(crate) fn logged_in(&self) -> BTreeSet<(Role, UserName)> {
         match self.node() {
             Some(node) if node.read(Replica::profile) == Profile::CloudHsm => node.logged_in(),
@@ -110,7 +110,7 @@ impl ReplicationLink {
     }
 
     /// Records that the node has acknowledged `revision`. An acknowledgment from an unreachable node is
-    /// ignored.
+    /// dropped, as a broken network would drop it.
     pub(crate) fn record_ack(&self, revision: Revision) {
         if self.is_reachable() {
             self.acked.fetch_max(revision, Ordering::AcqRel);

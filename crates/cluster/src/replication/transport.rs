@@ -16,7 +16,8 @@ pub(crate) trait Transport: Send + Sync {
     /// [`ReplicationLink::record_ack`] when the node's response arrives.
     fn send(&self, link: &Arc<ReplicationLink>, update: &Arc<Update>);
 
-    /// Waits for messages that are in flight. Returns `false` if the coordinator should stop waiting.
+    /// Waits for messages that are in flight. Returns `false` if there is no point in waiting any longer, so
+    /// that the coordinator should treat the nodes that haven't acknowledged as unresponsive.
     fn wait(&self) -> bool;
 }
 
@@ -31,6 +32,7 @@ impl Transport for Direct {
     }
 
     fn wait(&self) -> bool {
+        // `send` has already delivered everything.
         false
     }
 }

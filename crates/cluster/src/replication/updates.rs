@@ -2,6 +2,9 @@
 //!
 //! A running node is *connected* while it has all committed changes. A commit doesn't keep waiting for a node
 //! that doesn't respond. Instead, the node counts as disconnected until it has caught up.
+//!
+//! With the `cloudhsm` profile, catching up omits the changes to users and policy. The outdated versions that
+//! the node keeps are its [stale records](crate::records::stale).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,18 +21,21 @@ impl CommitCoordinator {
     /// Returns the number of connected nodes. If the cluster has nodes on several machines, this counts the
     /// machines with a connected node instead, because all nodes of one machine can fail together.
     pub(crate) fn connected_count(&self) -> usize {
-        let local_nodes = self.connected.load(Ordering::Acquire);
+        let local_nodes = self.connected_node_count.load(Ordering::Acquire);
         if !self.is_shared() {
             return local_nodes;
         }
 
-        match self.connected_machines() {
-            Some(other_machines) => other_machines + usize::from(local_nodes > 0 && !self.is_stale()),
+        match self.connected_machine_count() {
+            Some(other_machines) => {
+                let is_connected_here = local_nodes > 0 && !self.has_lost_read_lease();
+                other_machines + usize::from(is_connected_here)
+            }
             None => local_nodes,
         }
     }
 
-    /// Connects a starting node. `create_node` receives the node's link and its initial replica.
+    /// Connects a starting node. `create_node` receives the node's link and its initial copy of the state.
     pub(crate) fn attach<T>(
         &self,
         node: NodeId,
@@ -65,8 +71,8 @@ impl CommitCoordinator {
         self.update_connected_count();
     }
 
-    /// Undoes [`Self::cut`], and sends the node the changes that it has missed. Returns whether the node has
-    /// caught up.
+    /// Undoes [`Self::cut`], and sends the node the changes that it has missed. Returns `false` if the node
+    /// is running, but hasn't caught up.
     pub(crate) fn heal(&self, node: NodeId) -> bool {
         let leader_state = self.leader_state.lock();
         let Some(link) = self.link(node) else { return true };
@@ -74,18 +80,18 @@ impl CommitCoordinator {
         self.catch_up(&leader_state, &link)
     }
 
-    /// Tries to reconnect a node that didn't respond, or whose daemon has lost its read lease. Returns
-    /// whether the node is connected afterward.
+    /// Tries to reconnect a node that didn't respond, or whose daemon could no longer confirm with etcd that
+    /// its state is current. Returns whether the node is connected afterward.
     pub(crate) fn reconnect(&self, link: &Arc<ReplicationLink>) -> bool {
         if !link.is_reachable() {
             return false;
         }
-        if self.is_stale() {
-            self.follow(true);
+        if self.has_lost_read_lease() {
+            self.renew_read_lease();
         }
 
         let leader_state = self.leader_state.lock();
-        self.catch_up(&leader_state, link) && !self.is_stale()
+        self.catch_up(&leader_state, link) && !self.has_lost_read_lease()
     }
 
     /// Returns the link to `node`, if the node is running in this daemon.
@@ -107,15 +113,16 @@ impl CommitCoordinator {
                 .collect()
         };
 
-        // Nodes on other machines have no link here, so their own daemons' reports decide.
+        // Nodes on other machines have no link in this daemon, so all of them are in the list so far. Keep
+        // only those that are known to be disconnected on their own machine.
         nodes.retain(|node| !self.is_remote(*node) || self.is_disconnected_remotely(*node));
         nodes
     }
 
     /// Brings all reachable nodes up to `revision`, and waits for their acknowledgments.
     ///
-    /// `common_update` contains the latest changes, for nodes that have all earlier ones. If it is `None`, an
-    /// update is built for each node separately.
+    /// `common_update` contains the latest changes, and is sent to all connected nodes. Every other node gets
+    /// an update of its own, and so do all nodes if `common_update` is `None`.
     pub(crate) fn replicate(
         &self,
         leader_state: &LeaderState,
@@ -201,7 +208,8 @@ impl CommitCoordinator {
             let committed = self.committed.read();
             let stale_records = self.stale_records.read();
 
-            // Cloning a replica with its indexes is many times faster than rebuilding the indexes.
+            // Without stale records, clone the committed state. That is many times faster than rebuilding its
+            // indexes.
             if stale_records.for_node(node).next().is_none() {
                 return committed.clone();
             }
@@ -243,7 +251,8 @@ impl CommitCoordinator {
             .map(|(node, key)| (node, key.clone()))
             .collect();
 
-        // A deleted user can still be replicated while some node has a stale record of the user.
+        // Reject an unknown user, unless some node still has a stale record of the user. In that case the
+        // user was deleted, and the deletion is what must be replicated.
         let is_user_stale = stale_records.iter().any(|(_, key)| *key == user_key);
         if !is_user_stale && self.read(|state| state.version(&user_key)).is_none() {
             return Err(Error::new(ReturnCode::ARGUMENTS_BAD, format!("there is no {role} {user}")));
@@ -257,7 +266,7 @@ impl CommitCoordinator {
 
     fn update_connected_count(&self) {
         let connected = self.roster.read().links.iter().filter(|link| link.is_connected()).count();
-        self.connected.store(connected, Ordering::Release);
+        self.connected_node_count.store(connected, Ordering::Release);
     }
 }
 

@@ -1,12 +1,17 @@
-//! Rotates a cluster's masking key while its nodes keep serving requests.
+//! Rotates a cluster's *masking key* while its nodes keep serving requests. That key encrypts the cluster's
+//! records, key material and *tickets* (clients' proofs of login). It is stored in the *meta record*, which
+//! is encrypted under the home directory's root key.
 //!
-//! The first commit puts the new key into the meta record, next to the previous key. From then on, all
-//! commits use the new key. Further commits re-encrypt all records, and the last commit drops the previous
-//! key. The cluster can be opened after any of these commits, and its meta record shows whether the rotation
-//! is complete.
+//! 1. The first commit puts the new key into the meta record, next to the previous key. From then on, all
+//!    commits use the new key.
+//! 2. Further commits re-encrypt all records.
+//! 3. The last commit drops the previous key.
 //!
-//! An attacker who has the previous key can forge tickets. So tickets under that key stay valid only for the
-//! logins that the nodes had at the first or the last commit.
+//! The cluster can be opened after any of these commits, and its meta record shows whether the rotation is
+//! complete.
+//!
+//! An attacker who has the previous key can forge tickets. So a ticket under that key stays valid only if its
+//! login was active on a node during the first or the last commit.
 
 use std::collections::BTreeSet;
 use std::mem::{replace, take};
@@ -27,9 +32,9 @@ const MAX_LOGINS: usize = 16_384;
 impl Cluster {
     /// Replaces the masking key, and re-encrypts all records and key material under the new key.
     ///
-    /// The cluster stays under the root key that currently seals it, which must be either `root` or the key
-    /// with which the cluster was last opened or resealed. `on_key_in_use` is called after the first commit,
-    /// from which point a crash no longer undoes the rotation.
+    /// The root key doesn't change. The meta record must be encrypted either under `root_key`, or under the
+    /// key with which this daemon last opened or resealed the cluster. `on_key_in_use` is called after the
+    /// first commit, from which point a crash no longer undoes the rotation.
     ///
     /// # Errors
     ///
@@ -37,7 +42,7 @@ impl Cluster {
     /// if a commit after the first one fails, or the store's error if the first commit fails.
     pub fn replace_masking_key(
         &self,
-        root: &SealingKey,
+        root_key: &SealingKey,
         on_key_in_use: impl FnOnce(),
     ) -> Result<(), ClusterError> {
         let _control = self.nodes.lock();
@@ -51,7 +56,9 @@ impl Cluster {
 
         let now = self.nodes.clock.now();
         self.coordinator.reseal(|open_meta, version| {
-            open_meta.try_root_key(root);
+            // Another machine may have switched the meta record to `root_key`. If this call fails, the known
+            // key is used, and `seal_with_current_logins` checks that it is still the current one.
+            open_meta.try_adopt_root_key(root_key);
             let meta = with_new_masking_key(open_meta.meta.clone(), now);
             self.seal_with_current_logins(meta, open_meta, version)
         })?;
@@ -63,7 +70,7 @@ impl Cluster {
     /// Completes a rotation that was interrupted. A failure is only logged, because the cluster works either
     /// way.
     pub(crate) fn resume_masking_key_rotation(&self) {
-        // If another machine is running, it may be in the middle of the rotation.
+        // Leave the rotation alone if another machine is running, because it may still be working on it.
         if self.meta().previous.masking.is_empty() || self.has_other_machines() {
             return;
         }
@@ -85,8 +92,9 @@ impl Cluster {
         })
     }
 
-    /// Replaces each previous masking key in the meta record with the ticket key that is derived from it.
-    /// Fails unless the masking key is still `current_key`, under which all records have been resealed.
+    /// Removes the previous masking keys from the meta record, and keeps only the ticket keys that are
+    /// derived from them. Fails unless the masking key is still `current_key`, under which all records have
+    /// been re-encrypted.
     fn drop_previous_keys(&self, current_key: &Blob) -> Result<(), ClusterError> {
         self.coordinator.reseal(|open_meta, version| {
             let mut meta = open_meta.meta.clone();
@@ -102,8 +110,8 @@ impl Cluster {
         })
     }
 
-    /// Adds the nodes' current logins to `meta`, and seals it under the same root key as the `old` meta
-    /// record.
+    /// Adds the nodes' current logins to `meta`, and encrypts it under the same root key as the `old` meta
+    /// record. Fails if another machine has switched to a root key that this daemon doesn't have.
     fn seal_with_current_logins(
         &self,
         mut meta: Meta,
@@ -114,11 +122,12 @@ impl Cluster {
             return Err(ClusterError::OtherRoot);
         }
 
+        // The logins are stored as the concatenation of their fixed-size IDs.
         let mut logins: BTreeSet<LoginId> = meta.previous.logins.as_chunks().0.iter().copied().collect();
         logins.extend(self.nodes().iter().flat_map(|node| node.login_ids()));
         meta.previous.logins = logins.into_iter().take(MAX_LOGINS).flatten().collect();
 
-        Ok(Resealed::Meta(Box::new(OpenMeta::seal(meta, &old.root, version))))
+        Ok(Resealed::Meta(Box::new(OpenMeta::seal(meta, &old.root_key, version))))
     }
 
     fn meta(&self) -> Meta {

@@ -1,5 +1,8 @@
-//! Commits that re-encrypt records under another key. They don't change the content that nodes have, so they
-//! bypass the commit queue.
+//! Commits that *reseal* records, which means re-encrypting them under another key. They don't change the
+//! content that nodes have, so they bypass the commit queue.
+//!
+//! The root key encrypts only the *meta record*. That record holds the *masking key*, which encrypts all
+//! other records, and also keys the [`Fingerprint`] that every commit writes.
 
 use parking_lot::MutexGuard;
 use strongroom_crypto::seal::SealingKey;
@@ -26,31 +29,32 @@ pub(crate) enum Resealed {
     Nothing,
     /// A new version of the meta record.
     Meta(Box<OpenMeta>),
-    /// Other records. They keep their versions, so that no concurrent change conflicts because of the
-    /// resealing.
+    /// Records other than the meta record. They keep their versions, so that the resealing doesn't make a
+    /// concurrent change conflict.
     Records(Vec<Write>),
 }
 
 impl Cluster {
-    /// Re-encrypts the cluster's meta record under `root` with one commit, unless `root` already seals it.
-    /// Daemons on other machines keep running without the new key until they next open the cluster.
+    /// Re-encrypts the cluster's meta record under `root_key` with one commit, unless it is already encrypted
+    /// under that key. Daemons on other machines keep running, and need the new key only when they next open
+    /// the cluster.
     ///
     /// # Errors
     ///
     /// Fails if the commit fails. The record is then sealed under either the previous key or the new one.
-    pub fn reseal(&self, root: &SealingKey) -> Result<(), ClusterError> {
+    pub fn reseal(&self, root_key: &SealingKey) -> Result<(), ClusterError> {
         self.coordinator.reseal(|open_meta, version| {
-            if open_meta.try_root_key(root) {
+            if open_meta.try_adopt_root_key(root_key) {
                 return Ok(Resealed::Nothing);
             }
-            Ok(Resealed::Meta(Box::new(OpenMeta::seal(open_meta.meta.clone(), root, version))))
+            Ok(Resealed::Meta(Box::new(OpenMeta::seal(open_meta.meta.clone(), root_key, version))))
         })
     }
 }
 
 impl CommitCoordinator {
-    /// Commits what `prepare` returns, given the meta record and the revision of the new commit. If another
-    /// daemon commits first, `prepare` is called again.
+    /// Commits what `prepare` returns. `prepare` receives the meta record and the revision of the new commit,
+    /// and is called again if another daemon commits first.
     pub(crate) fn reseal(
         &self,
         mut prepare: impl FnMut(&mut OpenMeta, Revision) -> Result<Resealed, ClusterError>,
@@ -64,10 +68,12 @@ impl CommitCoordinator {
             let (mut writes, new_meta) = match prepare(&mut leader_state.open_meta, batch.revision)? {
                 Resealed::Nothing => return Ok(()),
                 Resealed::Meta(meta) => {
-                    (vec![self.write_meta(&leader_state, &meta, &mut batch)?], Some(*meta))
+                    (vec![self.add_meta_write(&leader_state, &meta, &mut batch)?], Some(*meta))
                 }
                 Resealed::Records(writes) => (writes, None),
             };
+
+            // If the commit changes the masking key, the fingerprint must be encrypted under the new key.
             let sealer = new_meta.as_ref().unwrap_or(&leader_state.open_meta).meta.sealer()?;
             writes.push(sealer.seal_write(FINGERPRINT, batch.revision, &batch.fingerprint.encode()));
 
@@ -126,7 +132,7 @@ impl CommitCoordinator {
             let value = sealer.seal(key, version, &plain);
             size += key.len() + value.len();
 
-            // One record of the commit is reserved for the fingerprint.
+            // The `+ 1` leaves space in the commit for the fingerprint.
             let is_full = size > limit.bytes.min(MAX_BATCH_SIZE) || writes.len() + 1 >= limit.records;
             if is_full && !writes.is_empty() {
                 return (writes, index);
@@ -153,7 +159,7 @@ impl CommitCoordinator {
     }
 
     /// Adds a new meta record to `batch`, and returns the write that stores it.
-    fn write_meta(
+    fn add_meta_write(
         &self,
         leader_state: &LeaderState,
         new_meta: &OpenMeta,

@@ -81,7 +81,7 @@ impl World {
         };
         explain(&self.before.content, &after.content, action, &mut self.deleted, expired)?;
         self.check_lags(action, &after)?;
-        let settled = |cluster: &Cluster| cluster.coordinator.synced.load(Ordering::Relaxed);
+        let settled = |cluster: &Cluster| cluster.coordinator.synced_revision.load(Ordering::Relaxed);
         let settled = self.daemons().map(|(cluster, _)| settled(cluster)).max();
         self.acknowledged = self.acknowledged.max(settled.unwrap_or(0));
         self.check_nodes()?;
@@ -90,7 +90,8 @@ impl World {
         Ok(())
     }
 
-    /// Checks that each running node has the store's content at its revision, and that connected nodes have all of it.
+    /// Checks that each running node has the store's content at its revision, and that connected nodes have
+    /// all of it.
     fn check_nodes(&mut self) -> Result<(), String> {
         let (stored, _) = self.disk.state();
         let mut found = Vec::new();
@@ -100,14 +101,14 @@ impl World {
             if head != stored && !store.is_broken() && store.is_calm() {
                 return Err(format!("the cluster is at revision {head}, the store at {stored}"));
             }
-            if head < self.acknowledged && !cluster.coordinator.is_stale() {
+            if head < self.acknowledged && !cluster.coordinator.has_lost_read_lease() {
                 let acknowledged = self.acknowledged;
                 return Err(format!(
                     "a daemon answers from revision {head}, but {acknowledged} was acknowledged"
                 ));
             }
             let connected = nodes.iter().filter(|node| is_connected(node.id())).count();
-            let count = cluster.coordinator.connected.load(Ordering::Relaxed);
+            let count = cluster.coordinator.connected_node_count.load(Ordering::Relaxed);
             if count != connected {
                 return Err(format!("{connected} nodes are connected, {count} count"));
             }

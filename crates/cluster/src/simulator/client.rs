@@ -200,8 +200,8 @@ impl World {
         Ok(ObservedReply { node: Arc::clone(node), view, late, who, reply, healthy, connected_count })
     }
 
-    /// Shows the ticket of a login that has just ended to all nodes, as a client does that has kept a copy. Only a node that calls
-    /// itself stale may accept it.
+    /// Shows the ticket of a login that has just ended to all nodes, as a client does that has kept a copy.
+    /// Only a node that calls itself stale may accept it.
     pub(super) fn show_ended_ticket(&self, client: usize, login: &Login) -> Result<(), String> {
         for node in self.daemons().flat_map(|(cluster, _)| cluster.nodes()) {
             let connected = node.connect(&self.clients[client].hello);

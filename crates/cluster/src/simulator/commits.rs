@@ -1,4 +1,5 @@
-//! Steps that commit changes directly, one or several at a time, and `C_InitToken`, which changes nearly everything.
+//! Steps that commit changes directly, one or several at a time, and `C_InitToken`, which changes nearly
+//! everything.
 
 use std::sync::Arc;
 
@@ -85,8 +86,8 @@ impl World {
         Ok(action.ended(word, self.outcome(outcome.is_ok())))
     }
 
-    /// Calls `C_InitToken` on a token in use. It deletes all token objects and all users except the officer, who gets a new
-    /// password.
+    /// Calls `C_InitToken` on a token in use. It deletes all token objects and all users except the officer,
+    /// who gets a new password.
     pub(super) fn init_token(&mut self, client: usize, node: &Arc<Node>) -> Result<Action, String> {
         let officer = named("admin");
         let view = View::of(node);

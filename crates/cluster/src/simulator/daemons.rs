@@ -129,7 +129,8 @@ impl World {
     /// Returns whether this step's daemon may lack changes of others.
     pub(super) fn is_stale(&self) -> bool {
         let (Some(cluster), Some(_)) = (&self.cluster, &self.several) else { return false };
-        cluster.coordinator.is_stale() || cluster.coordinator.read(Replica::revision) != self.disk.state().0
+        cluster.coordinator.has_lost_read_lease()
+            || cluster.coordinator.read(Replica::revision) != self.disk.state().0
     }
 
     /// Returns whether all daemons run, and learn at once what the others do.
@@ -170,7 +171,8 @@ impl World {
         Ok(())
     }
 
-    /// Makes a snapshot of etcd. Later, restores it for a while: no daemon may use it that has acknowledged more.
+    /// Makes a snapshot of etcd. Later, restores it for a while: no daemon may use it that has acknowledged
+    /// more.
     pub(super) fn restore_snapshot(&mut self) -> Result<Action, String> {
         let Some(several) = &mut self.several else { return Ok(Action::new("nobody", "there is no etcd")) };
         let Some(old) = several.snapshot.take() else {
@@ -190,10 +192,9 @@ impl World {
             self.go_to_any(at);
             let Some(several) = &self.several else { continue };
             if several.link.acknowledged().is_some_and(|acknowledged| acknowledged.revision > revision) {
-                let serves = self
-                    .cluster
-                    .as_ref()
-                    .is_some_and(|cluster| !cluster.coordinator.is_stale() || cluster.add_node().is_ok());
+                let serves = self.cluster.as_ref().is_some_and(|cluster| {
+                    !cluster.coordinator.has_lost_read_lease() || cluster.add_node().is_ok()
+                });
                 // No request may be under way when the present state returns.
                 self.disk.run_threads();
                 if serves || self.disk.is_calm() && self.store().is_ok() {

@@ -99,8 +99,8 @@ pub(super) struct DeletedRecords {
     tokens: HashSet<[u8; 32]>,
 }
 
-/// Checks that only the effects of a step changed the state from `old` to `new`, and that they are complete if the step was
-/// acknowledged. `expired` returns whether a record may be deleted at any time.
+/// Checks that only the effects of a step changed the state from `old` to `new`, and that they are complete
+/// if the step was acknowledged. `expired` returns whether a record may be deleted at any time.
 pub(super) fn explain(
     old: &Content,
     new: &Content,

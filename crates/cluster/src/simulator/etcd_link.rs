@@ -291,7 +291,7 @@ impl SimStore for EtcdLink {
     }
 
     fn follow(self: Arc<Self>, coordinator: &Arc<CommitCoordinator>) {
-        coordinator.follow(true);
+        coordinator.renew_read_lease();
         self.etcd.add_thread(&self, coordinator);
     }
 

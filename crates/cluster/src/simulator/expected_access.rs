@@ -1,4 +1,5 @@
-//! A second, small table of permissions. It's independent of the nodes' own tables, so that a mistake in one of them is found.
+//! A second, small table of permissions. It's independent of the nodes' own tables, so that a mistake in one
+//! of them is found.
 
 use std::collections::BTreeSet;
 

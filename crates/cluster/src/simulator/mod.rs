@@ -1,30 +1,33 @@
-//! Simulates whole clusters in one thread. A seed determines all requests, lost, late and repeated messages, disconnected,
-//! stopped and removed nodes, errors of the store, and crashes of the daemon. Half of the seeds have several daemons, whose store
-//! is in etcd. There, connections to etcd fail and are slow, etcd deletes its history or is restored from a snapshot, and daemons
-//! stand still for a minute.
+//! Simulates whole clusters in one thread. A seed determines all requests, lost, late and repeated messages,
+//! disconnected, stopped and removed nodes, errors of the store, and crashes of the daemon. Half of the seeds
+//! have several daemons, whose store is in etcd. There, connections to etcd fail and are slow, etcd deletes
+//! its history or is restored from a snapshot, and daemons stand still for a minute.
 //!
 //! After each step the simulator checks that
 //!
-//! - the store changed only as requested: completely if the change was acknowledged, not at all if it was refused, and one of both
-//!   if the answer was lost;
+//! - the store changed only as requested: completely if the change was acknowledged, not at all if it was
+//!   refused, and one of both if the answer was lost;
 //! - no deleted record returned, no handle was assigned twice, and no quorum token was used twice;
 //! - a session key exists only on its node, for its program, until the logout;
-//! - each node has the records that the store had at the node's revision, except those that are recorded as stale;
+//! - each node has the records that the store had at the node's revision, except those that are recorded as
+//!   stale;
 //! - only nodes with all changes count as connected, and in the key availability check;
 //! - no daemon answers from a state before an acknowledged change, or accepts a ticket after its logout;
-//! - no node allowed an operation that a small, independent table forbids (`expected_access.rs`), and connected nodes carried out
-//!   what it allows if the store accepts commits;
+//! - no node allowed an operation that a small, independent table forbids (`expected_access.rs`), and
+//!   connected nodes carried out what it allows if the store accepts commits;
 //! - no counter of wrong passwords decreased, except by a correct or new password, or with its user or node;
 //! - users differ between nodes only under `cloudhsm`, until a change or `replicate` reaches them.
 //!
-//! Keys, salts and ids are random and don't depend on the seed. They influence no decision, so a seed always leads to the same
-//! steps.
+//! Keys, salts and ids are random and don't depend on the seed. They influence no decision, so a seed always
+//! leads to the same steps.
 //!
-//! A seed has 1 to 6 nodes, three programs, and one of the profiles. `tests/simulator.rs` runs 1,500 seeds, or 10,000 at the full
-//! level, and checks that the simulator finds each fault of `planted.rs` within 500. A failure prints the seed, the step and the
-//! broken rule. `examples/simulate.rs` runs more seeds, shows the steps of one, or plants one fault.
+//! A seed has 1 to 6 nodes, three programs, and one of the profiles. `tests/simulator.rs` runs 1,500 seeds,
+//! or 10,000 at the full level, and checks that the simulator finds each fault of `planted.rs` within 500. A
+//! failure prints the seed, the step and the broken rule. `examples/simulate.rs` runs more seeds, shows the
+//! steps of one, or plants one fault.
 //!
-//! The simulator doesn't cover threads (`src/tests/` does), password hashing at full cost, users' RSA keys, or backups.
+//! The simulator doesn't cover threads (`src/tests/` does), password hashing at full cost, users' RSA keys,
+//! or backups.
 
 mod act;
 mod action;

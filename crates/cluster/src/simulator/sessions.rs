@@ -38,8 +38,8 @@ impl World {
         Ok(Action::new("close session", format!("{}: {session}", self.doing)))
     }
 
-    /// Records a logout. It ends the client's keys on nodes that know of it, and possibly on others. A failed logout may have
-    /// ended the keys on that node.
+    /// Records a logout. It ends the client's keys on nodes that know of it, and possibly on others. A failed
+    /// logout may have ended the keys on that node.
     pub(super) fn end_session_keys(&mut self, instance: InstanceId, here: NodeId, done: bool) {
         // A logout doesn't wait for a machine where the client has no login any more.
         let has_all = |cluster: &Cluster| cluster.coordinator.read(Replica::revision) == self.disk.state().0;

@@ -153,7 +153,7 @@ impl SimEtcd {
             link.report();
             // The caller may hold this lock, and a thread would wait for it.
             if coordinator.leader_state.try_lock().is_some() {
-                coordinator.follow(false);
+                coordinator.follow();
             }
         }
         self.are_running.store(false, Ordering::Relaxed);

@@ -1,7 +1,7 @@
 //! Steps that log in and out, and create, change and delete users.
 //!
-//! Most users are created and changed by committing what a node would commit, which needs no officer's login. All hashes have
-//! the lowest cost, since others take too long for thousands of steps.
+//! Most users are created and changed by committing what a node would commit, which needs no officer's login.
+//! All hashes have the lowest cost, since others take too long for thousands of steps.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -55,8 +55,8 @@ impl World {
             _ => self.some_name(role),
         };
         let known = view.user(role, &user).and_then(|user| self.hashes.get(&user.password).copied());
-        // Few logins are of unknown users. A user's password is also unknown here if its change was written although the disk
-        // reported an error.
+        // Few logins are of unknown users. A user's password is also unknown here if its change was written
+        // although the disk reported an error.
         if known.is_none() && (view.user(role, &user).is_some() || !self.rng.chance(5)) {
             return Ok(Action::new("no login", format!("{}: {role} {user} isn't there", self.doing)));
         }
@@ -66,7 +66,8 @@ impl World {
         // Wrong passwords that a disconnected node has counted aren't in its state yet.
         let uncommitted = node.uncommitted_failures(role, &user);
         let request = Request::Login(Credentials { role, user: Some(user.clone()), password });
-        // A client may conceal a login that still holds. Its logout then doesn't wait for all machines, as most don't.
+        // A client may conceal a login that still holds. Its logout then doesn't wait for all machines, as
+        // most don't.
         let earlier_login = match self.clients[client].earlier_login {
             EarlierLogin::MayHold if self.rng.chance(800) => EarlierLogin::Ended,
             earlier_login => earlier_login,

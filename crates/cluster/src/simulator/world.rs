@@ -213,7 +213,8 @@ impl World {
 
     pub(super) fn is_connected(&self, node: NodeId) -> bool {
         self.cluster_of(node).is_some_and(|cluster| {
-            !cluster.coordinator.is_stale() && cluster.node_status(node).is_ok_and(|status| status.connected)
+            !cluster.coordinator.has_lost_read_lease()
+                && cluster.node_status(node).is_ok_and(|status| status.connected)
         })
     }
 
@@ -222,7 +223,8 @@ impl World {
         self.cluster.as_ref().map_or(0, |cluster| cluster.coordinator.connected_count())
     }
 
-    /// Returns whether a node can carry out all operations. A node with stale users or a stale policy refuses some.
+    /// Returns whether a node can carry out all operations. A node with stale users or a stale policy refuses
+    /// some.
     pub(super) fn is_healthy(&self, node: NodeId) -> bool {
         let stale_records =
             self.cluster.as_ref().map_or(0, |cluster| cluster.coordinator.stale_record_count(node));

@@ -1,4 +1,5 @@
-//! Certificates: the ceremony by which a customer makes a cluster its own, with the real `openssl` command, and what is refused.
+//! Certificates: the ceremony by which a customer makes a cluster its own, with the real `openssl` command,
+//! and what is refused.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,7 +9,8 @@ use std::sync::atomic::Ordering;
 use super::*;
 use crate::{Certificates, HardwareRoots};
 
-/// When the tests play, in seconds since 1970; the certificates are made by a program with a clock of its own.
+/// When the tests play, in seconds since 1970; the certificates are made by a program with a clock of its
+/// own.
 fn now() -> u64 {
     std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs()
 }

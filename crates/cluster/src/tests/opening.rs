@@ -184,7 +184,9 @@ fn a_cluster_starts_only_as_often_as_handles_last() {
     let cluster = fixture.create(&empty()).unwrap();
     cluster
         .coordinator
-        .commit_draft(Draft::set_register(crate::records::keys::BOOTS, &(Handle::MAX_BOOTS - 1)).unwrap())
+        .commit_draft(
+            Draft::set_register(crate::records::keys::START_COUNT, &(Handle::MAX_BOOTS - 1)).unwrap(),
+        )
         .unwrap();
     drop(cluster);
     fixture.open().unwrap();

@@ -333,7 +333,7 @@ fn silent_machine_catches_up_with_a_new_masking_key() {
     write(&one, "a", 1);
     wait_until("the second machine is given up", TIMEOUT, || !one.has_other_machines());
     one.replace_masking_key(&root, || ()).unwrap();
-    two.coordinator.follow(true);
+    two.coordinator.renew_read_lease();
     write(&two, "b", 2);
     assert_eq!((epoch(&one, ZERO, "b"), content(&one)), (Some(2), content(&two)));
 }

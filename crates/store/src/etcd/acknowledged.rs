@@ -20,7 +20,7 @@ pub struct Acknowledged {
     /// in markers from version 0.5, which wrote no checkpoints.
     pub checkpoint_id: Option<NonZeroU64>,
     /// The etcd revision that wrote the checkpoint.
-    pub etcd_revision: EtcdRevision,
+    pub etcd: EtcdRevision,
     /// The store's revision.
     pub revision: Revision,
     /// The etcd revision that had last modified the *loss record*, the key through which daemons report a
@@ -76,7 +76,7 @@ impl CheckpointMarker for AcknowledgedFile {
         Ok(Some(Acknowledged {
             cluster_id,
             checkpoint_id,
-            etcd_revision: etcd_revision.cast_signed(),
+            etcd: etcd_revision.cast_signed(),
             revision,
             loss_revision: loss_revision.cast_signed(),
         }))
@@ -94,7 +94,7 @@ impl CheckpointMarker for AcknowledgedFile {
         };
         let numbers = [
             acknowledged.cluster_id,
-            acknowledged.etcd_revision.cast_unsigned(),
+            acknowledged.etcd.cast_unsigned(),
             acknowledged.checkpoint_id.map_or(0, NonZeroU64::get),
             acknowledged.loss_revision.cast_unsigned(),
         ];

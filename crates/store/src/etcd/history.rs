@@ -66,7 +66,7 @@ impl EtcdStore {
         }
 
         let checkpoint = store.find_checkpoint(&response, acknowledged);
-        Ok(checkpoint.is_some_and(|checkpoint| checkpoint.mod_revision >= acknowledged.etcd_revision))
+        Ok(checkpoint.is_some_and(|checkpoint| checkpoint.mod_revision >= acknowledged.etcd))
     }
 
     /// Accepts etcd's current state, gives up the lost changes, and deletes this daemon's marker. A daemon
@@ -231,7 +231,7 @@ impl EtcdStore {
         if checkpoint.is_none() && acknowledged.checkpoint_id.is_some() {
             let own = self.own_checkpoints(response);
             let may_be_deleted = own.len() >= MAX_CHECKPOINTS
-                && own.iter().all(|record| record.mod_revision > acknowledged.etcd_revision);
+                && own.iter().all(|record| record.mod_revision > acknowledged.etcd);
             return Ok(Some(if may_be_deleted { Mismatch::Unverifiable } else { Mismatch::LostHere }));
         }
 
@@ -239,7 +239,7 @@ impl EtcdStore {
         // back by hand. A marker from version 0.5 has no checkpoint, so etcd's own revision is used instead.
         let revision = self.head_revision(response)?;
         let etcd_revision = checkpoint.map_or(response.revision, |record| record.mod_revision);
-        if etcd_revision < acknowledged.etcd_revision || revision < acknowledged.revision {
+        if etcd_revision < acknowledged.etcd || revision < acknowledged.revision {
             return Ok(Some(Mismatch::LostHere));
         }
 
@@ -302,7 +302,7 @@ impl EtcdStore {
         Acknowledged {
             cluster_id: inner.cluster_id,
             checkpoint_id: Some(self.checkpoint_id),
-            etcd_revision: inner.checkpoint_revision,
+            etcd: inner.checkpoint_revision,
             revision: inner.checkpointed_revision,
             loss_revision: inner.loss_revision,
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_aws::hsm::ConnectError;
-use strongroom_aws::trail::parameters;
+use strongroom_aws::trail::request_parameters;
 use strongroom_aws::{
     Api, CallCounts, Caller, Exception, HostedService, KeyMaterial, KeyStoreLogin, Operation, Protocol,
     Service, ServiceProblem, UnavailableService, Worker, operations,
@@ -132,7 +132,7 @@ impl Service for Kms {
         let now = self.clock.now();
         let call = ApiCall::new(caller, operation.name, &input, now);
         // The parameters for the CloudTrail event must be copied before the input is wiped.
-        let request = without_material(parameters(operation.input, &input));
+        let request = without_material(request_parameters(operation.input, &input));
 
         let outcome = self.execute(&call);
         let details = call.into_details();

@@ -91,7 +91,7 @@ impl Certificate {
     }
 
     /// Returns whether this certificate's issuer name matches the subject of `candidate`.
-    pub(crate) fn names_as_issuer(&self, candidate: &Self) -> bool {
+    pub(crate) fn claims_issuer(&self, candidate: &Self) -> bool {
         self.issuer.comparable() == candidate.subject.comparable()
     }
 

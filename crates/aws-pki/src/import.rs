@@ -130,10 +130,9 @@ fn check_issuer(links: &[Link], level: usize) -> Result<()> {
     }
 
     let signer = next.unwrap_or(certificate);
-    if !certificate.names_as_issuer(signer) {
+    if !certificate.claims_issuer(signer) {
         let issuer = certificate.issuer.quoted();
-        let has_issuer_elsewhere =
-            links[1..].iter().any(|link| certificate.names_as_issuer(&link.certificate));
+        let has_issuer_elsewhere = links[1..].iter().any(|link| certificate.claims_issuer(&link.certificate));
         return Err(mismatch(if has_issuer_elsewhere {
             format!(
                 "CertificateChain is in the wrong order: {issuer}, the issuer of {member}, must follow it. Put the root last."

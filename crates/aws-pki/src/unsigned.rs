@@ -6,7 +6,7 @@ use der::{AnyRef, Decode, Encode};
 use shake::Shake256;
 use shake::digest::{ExtendableOutput, Update};
 use strongroom_crypto::digest::digest;
-use strongroom_crypto::x509::{SignatureScheme as Scheme, ecdsa_der};
+use strongroom_crypto::x509::{SignatureScheme as Scheme, ecdsa_raw_to_der};
 use strongroom_model::Mechanism;
 
 use crate::algorithms::Signing;
@@ -68,7 +68,7 @@ impl Unsigned {
     pub fn finish(self, signature: &[u8]) -> Result<Vec<u8>> {
         // PKCS#11 returns an ECDSA signature as two concatenated numbers, but X.509 needs a DER sequence.
         let signature = match self.signing.digest {
-            Some((Scheme::Ecdsa, _)) => ecdsa_der(signature).ok_or_else(|| {
+            Some((Scheme::Ecdsa, _)) => ecdsa_raw_to_der(signature).ok_or_else(|| {
                 PkiError::Internal("The cluster returned a malformed signature.".to_owned())
             })?,
             _ => signature.to_vec(),

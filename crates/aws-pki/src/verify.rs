@@ -1,7 +1,7 @@
 //! Verifies the signatures of CSRs and imported certificates.
 
 use der::Encode;
-use strongroom_crypto::x509::{SignatureAlgorithm, SignatureScheme as Scheme, ecdsa_numbers};
+use strongroom_crypto::x509::{SignatureAlgorithm, SignatureScheme as Scheme, ecdsa_der_to_raw};
 use strongroom_crypto::{Input, Key, from_public_key_info, verify};
 use strongroom_model::{Hash, Mechanism, MechanismType, ObjectClass, Params};
 use thiserror::Error;
@@ -58,7 +58,7 @@ pub(crate) fn verify_signature(
     // X.509 encodes an ECDSA signature as a DER sequence, but `verify` takes two concatenated numbers.
     let signature = match &key {
         Key::EcPublic(key) => {
-            ecdsa_numbers(signature, key.curve().bits).ok_or(SignatureError::Mismatch)?.to_vec()
+            ecdsa_der_to_raw(signature, key.curve().bits).ok_or(SignatureError::Mismatch)?.to_vec()
         }
         _ => signature.to_vec(),
     };

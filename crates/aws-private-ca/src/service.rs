@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_aws::hsm::ConnectError;
-use strongroom_aws::trail::{CompletedCall, parameters};
+use strongroom_aws::trail::{CompletedCall, request_parameters};
 use strongroom_aws::{
     Access, Api, CallCounts, Caller, Exception, HostedService, KeyMaterial, MaterialVersion, Operation,
     Protocol, Service, ServiceProblem, UnavailableService, Worker, operations, request_id,
@@ -227,7 +227,7 @@ impl PrivateCa {
         outcome: Result<&Value, &Exception>,
     ) {
         let now = self.clock.now();
-        let request = parameters(operation.input, input);
+        let request = request_parameters(operation.input, input);
         let call = CompletedCall { api: &API, caller, operation, now, request, outcome };
         self.trail.write(&call.record(&request_id()));
     }

@@ -135,7 +135,7 @@ impl TokenDaemon {
     }
 
     /// Returns whether SoftHSM wrote the token.
-    pub const fn is_of_softhsm(&self) -> bool {
+    pub const fn is_written_by_softhsm(&self) -> bool {
         self.is_written_by_softhsm
     }
 

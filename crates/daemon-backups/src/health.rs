@@ -119,7 +119,7 @@ impl Backups {
     /// Returns how many backups were created under root keys that the daemon doesn't have. Also returns the
     /// ID of the first whole-installation backup that follows them. That backup contains the missing keys, as
     /// previous keys in its key ring.
-    pub fn under_other_keys(&self) -> (usize, Option<String>) {
+    pub fn count_under_other_keys(&self) -> (usize, Option<String>) {
         let mut backups = self.list(None);
         backups.retain(|info| info.state == BackupState::Ready);
         let checks = self.checks.lock();

@@ -110,11 +110,11 @@ impl Backups {
     }
 
     /// Returns the IDs of the backups that must not expire, because each is the newest backup of some part.
-    pub fn needed(&self) -> BTreeSet<String> {
-        self.protected_ids(&self.list(None))
+    pub fn protected_ids(&self) -> BTreeSet<String> {
+        self.protected_ids_among(&self.list(None))
     }
 
-    fn protected_ids(&self, backups: &[Arc<BackupInfo>]) -> BTreeSet<String> {
+    fn protected_ids_among(&self, backups: &[Arc<BackupInfo>]) -> BTreeSet<String> {
         let inventory = self.inventory.get();
         let is_shared = self.catalog.archives().other_machines().is_some();
         lineage::protected_ids(backups, &inventory, is_shared)
@@ -176,23 +176,16 @@ impl Backups {
         backups
     }
 
-    /// Copies a backup. With `target`, exports the archive to that file, and returns the original's entry.
-    /// Otherwise adds a copy to the catalog, and returns the copy's entry.
-    pub fn copy(&self, id: &str, target: Option<&Path>) -> Result<BackupInfo, BackupError> {
-        match target {
-            Some(path) => self.export(id, path),
-            None => self.copy_in_catalog(id),
-        }
-    }
-
-    fn export(&self, id: &str, target: &Path) -> Result<BackupInfo, BackupError> {
+    /// Writes a backup's archive to the new file `target`, and returns the backup's entry.
+    pub fn export(&self, id: &str, target: &Path) -> Result<BackupInfo, BackupError> {
         let info = self.catalog.find_active(id)?;
         let archive = self.open_intact(id)?;
         self.catalog.archives().export(id, &archive, target)?;
         Ok(info)
     }
 
-    fn copy_in_catalog(&self, id: &str) -> Result<BackupInfo, BackupError> {
+    /// Adds a copy of a backup to the catalog, and returns the copy's entry.
+    pub fn copy(&self, id: &str) -> Result<BackupInfo, BackupError> {
         let original = self.catalog.find_active(id)?;
         let archive = self.open_intact(id)?;
 
@@ -219,7 +212,7 @@ impl Backups {
 
     /// Copies a backup for the CloudHSM API: to an account and a region, or for a new cluster. The copy keeps
     /// the original's creation time.
-    pub fn copy_for(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, BackupError> {
+    pub fn copy_for_cloudhsm_api(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, BackupError> {
         let original = self.catalog.find_active(id)?;
         let archive = self.open_intact(id)?;
 
@@ -260,13 +253,13 @@ impl Backups {
     }
 
     /// Schedules the deletion of a backup for the time `at`.
-    pub fn delete_at(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
+    pub fn schedule_deletion_at(&self, id: &str, at: u64) -> Result<BackupInfo, BackupError> {
         self.catalog.schedule_deletion(id, at)
     }
 
     /// Schedules the deletion of a backup for seven days after `now`. Until then, [`Self::undelete`] can
     /// cancel the deletion.
-    pub fn delete(&self, id: &str, now: u64) -> Result<BackupInfo, BackupError> {
+    pub fn schedule_deletion(&self, id: &str, now: u64) -> Result<BackupInfo, BackupError> {
         self.catalog.schedule_deletion(id, now + policy::DELETION_DELAY_SECS)
     }
 
@@ -280,7 +273,7 @@ impl Backups {
     }
 
     /// Exempts a backup from the retention policy, or ends that exemption if `never_expires` is false.
-    pub fn keep(&self, id: &str, never_expires: bool) -> Result<BackupInfo, BackupError> {
+    pub fn set_never_expires(&self, id: &str, never_expires: bool) -> Result<BackupInfo, BackupError> {
         self.catalog.set_never_expires(id, never_expires)
     }
 
@@ -352,7 +345,7 @@ impl Backups {
     /// the system clock.
     pub fn sweep(&self, now: u64) -> Result<(), BackupError> {
         let mut backups = self.list(None);
-        let protected_ids = self.protected_ids(&backups);
+        let protected_ids = self.protected_ids_among(&backups);
 
         // The CloudHSM API decides when its clusters' backups expire, so only carry out their scheduled
         // deletions.

@@ -138,7 +138,7 @@ fn a_copy_is_no_newer_than_its_source() {
         Cluster::create(store, &options, &keys.root, Arc::new(SystemClock), HashCost::Fast).unwrap();
     let backups = Backups::open(&home, &keys, BackupPolicy::default()).unwrap();
     let [old, new] = [0, 1].map(|_| backups.create(&cluster, BackupReason::Requested).unwrap());
-    backups.copy(&old.id, None).unwrap();
+    backups.copy(&old.id).unwrap();
     let all = backups.list(None);
     assert_eq!((all.len(), all.last()), (3, Some(&Arc::new(new))));
 }

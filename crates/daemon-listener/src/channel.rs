@@ -117,7 +117,7 @@ impl<'a> Channel<'a> {
     /// waiting for a reply. A client gives up by shutting down its sending side, or by sending [`GOODBYE`] on
     /// a loopback connection.
     pub(crate) fn has_given_up(&self) -> bool {
-        self.stream.has_ended_sending() || (self.is_loopback() && self.stream.is_next(GOODBYE))
+        self.stream.has_closed_write_half() || (self.is_loopback() && self.stream.is_next(GOODBYE))
     }
 
     /// Calls [`Self::wait_closed`] if the client has given up on a request.

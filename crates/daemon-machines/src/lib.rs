@@ -29,7 +29,7 @@ pub use error::{MachinesError, SetupError};
 pub use history::StoppedStores;
 pub use joining::{JoinError, join};
 pub use layout::{Layout, MachineLayout};
-pub use leaving::{leave_at_next_start, leave_if_requested as leave};
+pub use leaving::{leave_at_next_start, leave_if_requested};
 pub use offline::{accept_older, accepted_clusters, accepted_marker, acknowledged_clusters, use_etcd};
 pub use records::{AdoptError, BACKUPS, DamagedRecords};
 pub use root_keys::published_keys;

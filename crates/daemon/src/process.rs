@@ -16,7 +16,7 @@ pub(crate) fn prepare() {
     }
     lock_memory();
 
-    if let Err((limit, error)) = process::raise_limit_of_open_files() {
+    if let Err((limit, error)) = process::raise_open_file_limit() {
         tracing::info!("the limit of open files can't be raised from {limit:?}: {error}");
     }
 }

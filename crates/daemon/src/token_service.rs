@@ -75,7 +75,7 @@ impl TokenService {
         strongroom_crypto::enable_prepared_keys();
         process::keep_new_files_private();
         // Ignore a failure, because the default limit is enough for hundreds of clients.
-        let _ = process::raise_limit_of_open_files();
+        let _ = process::raise_open_file_limit();
         let log_to_file = true;
         logging::start(home, log_to_file, None)?;
 

@@ -82,7 +82,7 @@ pub const MAX_UNOWNED_BYTES: usize = 64 * 1024 * 1024;
 /// session keys of one node count together.
 pub const MAX_KEYS: usize = 2_000_000;
 /// How long an exported (masked) object or user can be inserted into a clone of its cluster, in seconds.
-pub const MASKED_SECONDS: u64 = 600;
+pub const MASKED_LIFETIME_SECONDS: u64 = 600;
 
 // Clients and connections
 
@@ -138,7 +138,7 @@ pub const MAX_FURTHER_KEYS: usize = 32;
 pub const MAX_PBE_ITERATIONS: u32 = 4_000_000;
 /// The minimum length of a key that is extracted from another key, in bytes: the 112 bits of NIST SP
 /// 800-131A. A shorter key could be found by brute force (docs/reference/attacks.md, A13).
-pub const MIN_CUT_KEY: usize = 14;
+pub const MIN_EXTRACTED_KEY_LEN: usize = 14;
 /// The maximum length of a secret key in bytes.
 pub const MAX_SECRET: usize = 4096;
 

@@ -147,7 +147,7 @@ fn check_anchor_certificate(der: &[u8], now: u64) -> Result<()> {
 
     // Only a self-issued certificate is checked against its issuer. An intermediate CA can be a trust anchor
     // too, but its issuer's certificate isn't available here.
-    let issuer = if anchor.names_as_issuer(&anchor) { Some(&anchor) } else { None };
+    let issuer = if anchor.claims_issuer(&anchor) { Some(&anchor) } else { None };
     check_authority(&anchor, issuer).map_err(|error| invalid_certificate(format_args!("it {error}")))?;
     if now < anchor.not_before() || now > anchor.not_after() {
         return Err(invalid_certificate(format_args!("it isn't valid now, but {}", anchor.validity())));

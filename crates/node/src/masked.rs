@@ -288,11 +288,11 @@ impl Caller<'_> {
                 "the object was masked for another cluster: replicate it to this one",
             ));
         }
-        if self.node.clock.now().abs_diff(masked.created) > limits::MASKED_SECONDS {
+        if self.node.clock.now().abs_diff(masked.created) > limits::MASKED_LIFETIME_SECONDS {
             let message = format!(
                 "the object was masked more than {} seconds ago, or the clusters' clocks differ: replicate it \
                  again",
-                limits::MASKED_SECONDS
+                limits::MASKED_LIFETIME_SECONDS
             );
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
         }

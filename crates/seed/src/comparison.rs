@@ -188,7 +188,7 @@ impl Entry {
         let stored = object.certificate();
         match &self.self_signed {
             Some(subject) => {
-                stored.is_some_and(|stored| stored.subject() == *subject && stored.names_as_issuer(&stored))
+                stored.is_some_and(|stored| stored.subject() == *subject && stored.claims_issuer(&stored))
             }
             None => stored == self.certificate,
         }

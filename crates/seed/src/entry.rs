@@ -169,7 +169,7 @@ impl Entry {
 
         loop {
             let subject = self.issuers.last().unwrap_or(&leaf);
-            let Some(index) = certificates.iter().position(|issuer| subject.names_as_issuer(issuer)) else {
+            let Some(index) = certificates.iter().position(|issuer| subject.claims_issuer(issuer)) else {
                 break;
             };
             self.issuers.push(certificates.remove(index));
@@ -280,7 +280,7 @@ fn find_leaf(certificates: &[Certificate], key: Option<&KeyMaterial>) -> Result<
 fn is_leaf(certificate: &Certificate, all: &[Certificate], public_key: Option<&[u8]>) -> bool {
     match public_key {
         Some(expected) => certificate.public_key_info().is_ok_and(|actual| actual == expected),
-        None => !all.iter().any(|subject| subject != certificate && subject.names_as_issuer(certificate)),
+        None => !all.iter().any(|subject| subject != certificate && subject.claims_issuer(certificate)),
     }
 }
 

@@ -32,8 +32,8 @@ pub struct Difference {
 named! {
     /// The ways in which two answers can differ, with the most important first.
     DifferenceKind {
-        OnlyFirstRefuses = "only-first-refuses",
-        OnlySecondRefuses = "only-second-refuses",
+        OnlyFirstRejects = "only-first-refuses",
+        OnlySecondRejects = "only-second-refuses",
         Values = "values",
         Codes = "codes",
     }
@@ -43,8 +43,8 @@ impl DifferenceKind {
     /// Returns how two answers differ, or `None` if they're equivalent.
     fn between(first: &Answer, second: &Answer) -> Option<Self> {
         match (first.code(), second.code()) {
-            (Some(_), None) => Some(Self::OnlyFirstRefuses),
-            (None, Some(_)) => Some(Self::OnlySecondRefuses),
+            (Some(_), None) => Some(Self::OnlyFirstRejects),
+            (None, Some(_)) => Some(Self::OnlySecondRejects),
             (None, None) if first != second => Some(Self::Values),
             (Some(first_code), Some(second_code)) if first_code != second_code => Some(Self::Codes),
             _ => None,

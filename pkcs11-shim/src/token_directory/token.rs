@@ -125,7 +125,7 @@ pub(crate) fn run_with_change_warnings(
 ) -> Result<()> {
     let Some(daemon) = token_daemon(slot) else { return call() };
     let may_change_token = function.changes();
-    let is_written_by_softhsm = daemon.is_of_softhsm();
+    let is_written_by_softhsm = daemon.is_written_by_softhsm();
     if !may_change_token || !is_written_by_softhsm {
         return call();
     }

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::{Exception, Region};
-use strongroom_crypto::x509::{ecdsa_der, ecdsa_numbers};
+use strongroom_crypto::x509::{ecdsa_der_to_raw, ecdsa_raw_to_der};
 use strongroom_model::{
     Blob, Hash, Mechanism, MechanismType, ObjectClass, Params, ReturnCode, UnusualAnswer,
 };
@@ -64,7 +64,7 @@ impl Kms {
 
         // The cluster returns an ECDSA signature as `r` followed by `s`, but the API requires DER.
         let signature = match signer.key.properties.spec.family() {
-            Family::Ec => ecdsa_der(&signature)
+            Family::Ec => ecdsa_raw_to_der(&signature)
                 .ok_or_else(|| errors::internal("The cluster returned a malformed signature."))?,
             _ => signature.to_vec(),
         };
@@ -80,7 +80,9 @@ impl Kms {
 
         let spec = signer.key.properties.spec;
         let signature = match spec.family() {
-            Family::Ec => ecdsa_numbers(&input.signature.0, spec.curve_bits()).ok_or_else(wrong_signature)?,
+            Family::Ec => {
+                ecdsa_der_to_raw(&input.signature.0, spec.curve_bits()).ok_or_else(wrong_signature)?
+            }
             _ => input.signature.0.clone(),
         };
         if !self.is_valid_signature(&signer, &input.message.0, &signature)? {

@@ -2,7 +2,7 @@
 //! (<https://docs.aws.amazon.com/kms/latest/developerguide/understanding-kms-entries.html>).
 
 use serde_json::{Value, json};
-use strongroom_aws::trail::parameters;
+use strongroom_aws::trail::request_parameters;
 use strongroom_aws::{Caller, Exception, Member, Operation, Timestamp};
 
 use super::FinishedCall;
@@ -28,7 +28,7 @@ fn record(
     let mut caller = Caller::new("111122223333".parse().unwrap(), "us-west-2".parse().unwrap(), "request");
     caller.identity = Some("user/Alice".to_owned().try_into().unwrap());
     let details = EventDetails { keys: vec![KeyPlace::for_caller(&caller, KEY)], ..EventDetails::default() };
-    let request = parameters(input, request);
+    let request = request_parameters(input, request);
     let now = Timestamp::from_millis(1_605_666_558_000);
     call_event(
         FinishedCall {

@@ -3,7 +3,7 @@
 use der::asn1::ObjectIdentifier;
 use der::{DateTime, Encode};
 use strongroom_aws_pki::KeyAlgorithm;
-use strongroom_crypto::x509::{PemKind, ecdsa_der, to_pem};
+use strongroom_crypto::x509::{PemKind, ecdsa_raw_to_der, to_pem};
 use strongroom_crypto::{Input, Key, generate_pair, sign};
 use strongroom_model::{Attributes, Mechanism, MechanismType};
 use x509_cert::time::Time;
@@ -119,7 +119,7 @@ impl Signer {
     pub(crate) fn signed(&self, content: &[u8]) -> Vec<u8> {
         let signature = sign(&self.key, &self.mechanism, Input::Message(content)).unwrap();
         let signature = match self.key {
-            Key::EcPrivate(_) => ecdsa_der(&signature).unwrap(),
+            Key::EcPrivate(_) => ecdsa_raw_to_der(&signature).unwrap(),
             _ => signature.to_vec(),
         };
         seq(&[content, &self.algorithm, &tlv(3, [&[0], &signature[..]].concat())])

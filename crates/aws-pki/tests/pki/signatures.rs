@@ -3,7 +3,7 @@
 use der::{Decode, Encode};
 use serde_json::json;
 use strongroom_aws_pki::{AuthorityType, Configuration, KeyAlgorithm};
-use strongroom_crypto::x509::ecdsa_numbers;
+use strongroom_crypto::x509::ecdsa_der_to_raw;
 use strongroom_crypto::{Input, Key, from_public_key_info, verify};
 use strongroom_model::{AttributeType, Attributes, Hash, Mechanism, MechanismType as M, ObjectClass, Params};
 
@@ -22,7 +22,7 @@ pub(crate) fn assert_signed(signed: &[u8], by: &Signer) {
     let key = Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes).unwrap();
     let signature = der::asn1::BitStringRef::from_der(signature).unwrap().raw_bytes();
     let signature = match &key {
-        Key::EcPublic(key) => ecdsa_numbers(signature, key.curve().bits).unwrap().to_vec(),
+        Key::EcPublic(key) => ecdsa_der_to_raw(signature, key.curve().bits).unwrap().to_vec(),
         _ => signature.to_vec(),
     };
     verify(&key, &by.mechanism, Input::Message(content), &signature).unwrap();

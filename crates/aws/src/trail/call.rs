@@ -15,7 +15,7 @@ pub struct CompletedCall<'a> {
     pub operation: Operation,
     /// The time of the call.
     pub now: Timestamp,
-    /// The record's `requestParameters`, as [`super::parameters`] returns them.
+    /// The record's `requestParameters`, as [`super::request_parameters`] returns them.
     pub request: Value,
     /// The response or the exception. A response is recorded only if the operation changes something.
     pub outcome: Result<&'a Value, &'a Exception>,

@@ -18,11 +18,11 @@ const MAX_TIME_SECONDS: u64 = 253_402_300_799;
 const MONTHS: &[&str] = &["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
 /// Converts an operation's input to the `requestParameters` of a record. Blobs and secrets are left out.
-pub fn parameters(members: &[Member], input: &Value) -> Value {
-    Value::Object(request_parameters(members, input))
+pub fn request_parameters(members: &[Member], input: &Value) -> Value {
+    Value::Object(recorded_members(members, input))
 }
 
-fn request_parameters(members: &[Member], input: &Value) -> Map<String, Value> {
+fn recorded_members(members: &[Member], input: &Value) -> Map<String, Value> {
     let mut parameters = Map::new();
     for member in members.iter().filter(|member| !OMITTED_MEMBERS.contains(&member.name)) {
         if let Some(value) = input.get(member.name).and_then(|value| recorded_value(&member.shape, value)) {
@@ -42,7 +42,7 @@ fn recorded_value(shape: &Shape, value: &Value) -> Option<Value> {
         Shape::Time => Some(format_date(value)),
         Shape::Structure(members) => {
             // A structure with no recorded members is omitted as a whole.
-            let recorded = request_parameters(members, value);
+            let recorded = recorded_members(members, value);
             if recorded.is_empty() { None } else { Some(Value::Object(recorded)) }
         }
         Shape::List(item_shape, ..) => {

@@ -24,7 +24,7 @@ use strongroom_os::files::{self, IfExists, PRIVATE};
 use crate::{Clock, Timestamp};
 
 pub use call::CompletedCall;
-pub use members::parameters;
+pub use members::request_parameters;
 pub use retention::Retention;
 
 /// The minimum time between two searches for expired records.

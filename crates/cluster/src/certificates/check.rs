@@ -181,13 +181,13 @@ fn check_chain_entry(
     authority: &Certificate,
     issuer: Option<&Certificate>,
 ) -> Result<(), CertificateError> {
-    let is_self_issued = authority.names_as_issuer(authority);
+    let is_self_issued = authority.claims_issuer(authority);
     if issuer.is_none() && !is_self_issued {
         return Err(CertificateError::RootMissing(input));
     }
 
     // Only the last certificate may be self-issued, and each other one must name the next as its issuer.
-    if issuer.is_some_and(|issuer| is_self_issued || !authority.names_as_issuer(issuer)) {
+    if issuer.is_some_and(|issuer| is_self_issued || !authority.claims_issuer(issuer)) {
         return Err(CertificateError::OutOfOrder(input));
     }
 
@@ -200,7 +200,7 @@ fn check_chain_entry(
 
 /// Checks that `signed` names `anchor` as its issuer, and carries a valid signature by the anchor's key.
 fn check_issued_by(signed: &Certificate, anchor: &Certificate) -> Result<(), CertificateError> {
-    if signed.issuer() != anchor.subject() || !signed.names_as_issuer(anchor) {
+    if signed.issuer() != anchor.subject() || !signed.claims_issuer(anchor) {
         return Err(CertificateError::WrongIssuer { issuer: signed.issuer(), anchor: anchor.subject() });
     }
 

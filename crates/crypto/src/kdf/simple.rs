@@ -153,7 +153,7 @@ pub(super) fn check_base_key_bytes(request: &DerivationRequest<'_>, kept: usize,
 /// find a few bytes by brute force, and so recover the input key piece by piece (docs/reference/attacks.md,
 /// A13).
 fn check_kept_bytes(kept: usize, total: usize) -> Result<()> {
-    let min_kept = limits::MIN_CUT_KEY.min(total);
+    let min_kept = limits::MIN_EXTRACTED_KEY_LEN.min(total);
     if kept >= min_kept {
         return Ok(());
     }

@@ -154,7 +154,7 @@ pub fn verify_dummy(password: &[u8], cost: HashCost) {
 
 /// Replaces the output of a hash with zeros. The result keeps the salt and the cost that [`recompute`] needs,
 /// but reveals nothing about the password. Returns `None` if the hash is malformed.
-pub fn without_output(phc: &str) -> Option<String> {
+pub fn redact_output(phc: &str) -> Option<String> {
     let parsed = PasswordHash::new(phc).ok()?;
     let zeros = Output::new(&vec![0; parsed.hash?.len()]).ok()?;
     Some(PasswordHash { hash: Some(zeros), ..parsed }.to_string())

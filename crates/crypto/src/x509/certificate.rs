@@ -84,7 +84,7 @@ impl Certificate {
 
     /// Returns whether this certificate's issuer name equals the subject name of `other`. The signature isn't
     /// checked.
-    pub fn names_as_issuer(&self, other: &Self) -> bool {
+    pub fn claims_issuer(&self, other: &Self) -> bool {
         self.parsed.tbs_certificate().issuer() == other.parsed.tbs_certificate().subject()
     }
 

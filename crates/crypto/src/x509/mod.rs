@@ -19,4 +19,4 @@ pub use certificate::{Certificate, MAX_CERTIFICATE_LEN};
 pub use issue::{CertificateTemplate, Issuer, Usage, normalized_name, request};
 pub use name_constraints::PermittedNames;
 pub use pem::{PemKind, all_from_pem, from_pem, is_blank, to_pem};
-pub use signature::{ecdsa_der, ecdsa_numbers, is_valid_signature};
+pub use signature::{ecdsa_der_to_raw, ecdsa_raw_to_der, is_valid_signature};

@@ -91,7 +91,7 @@ pub(super) fn verify_for_tls(
     let raw_ecdsa;
     let signature = match &key {
         Key::EcPublic(key) => {
-            raw_ecdsa = ecdsa_numbers(signature, key.curve().bits).ok_or_else(invalid_signature)?;
+            raw_ecdsa = ecdsa_der_to_raw(signature, key.curve().bits).ok_or_else(invalid_signature)?;
             raw_ecdsa.as_slice()
         }
         _ => signature,
@@ -165,7 +165,7 @@ fn pss_mechanism(parameters: &[u8]) -> Option<Mechanism> {
 /// s, each padded to the length of the curve's order. `bits` is the size of that order.
 ///
 /// Returns `None` if the signature is malformed, or if r or s is too long.
-pub fn ecdsa_numbers(der: &[u8], bits: u32) -> Option<Blob> {
+pub fn ecdsa_der_to_raw(der: &[u8], bits: u32) -> Option<Blob> {
     let (r, s) = decode_ecdsa(der).ok()?;
 
     let len = bits.div_ceil(8) as usize;
@@ -179,8 +179,8 @@ pub fn ecdsa_numbers(der: &[u8], bits: u32) -> Option<Blob> {
 }
 
 /// Converts an ECDSA signature from the format of [`crate::sign`] to a DER ECDSA-Sig-Value. This function is
-/// the inverse of [`ecdsa_numbers`].
-pub fn ecdsa_der(raw: &[u8]) -> Option<Vec<u8>> {
+/// the inverse of [`ecdsa_der_to_raw`].
+pub fn ecdsa_raw_to_der(raw: &[u8]) -> Option<Vec<u8>> {
     encode_ecdsa(raw).ok()
 }
 
@@ -212,23 +212,23 @@ mod tests {
                 let mut signature = vec![0x55; 2 * len];
                 signature[0] = first;
                 signature[len] = 0xff;
-                let der = ecdsa_der(&signature).unwrap();
-                assert_eq!(ecdsa_numbers(&der, bits).unwrap().as_slice(), signature, "{bits} {first}");
+                let der = ecdsa_raw_to_der(&signature).unwrap();
+                assert_eq!(ecdsa_der_to_raw(&der, bits).unwrap().as_slice(), signature, "{bits} {first}");
                 for cut in 0..der.len() {
-                    assert_eq!(ecdsa_numbers(&der[..cut], bits), None);
+                    assert_eq!(ecdsa_der_to_raw(&der[..cut], bits), None);
                 }
-                assert_eq!(ecdsa_numbers(&[&der[..], &[0]].concat(), bits), None);
+                assert_eq!(ecdsa_der_to_raw(&[&der[..], &[0]].concat(), bits), None);
             }
         }
     }
 
     #[test]
     fn other_forms_of_a_number_are_no_ecdsa_signatures() {
-        assert!(ecdsa_numbers(&[0x30, 6, 2, 1, 1, 2, 1, 1], 256).is_some());
+        assert!(ecdsa_der_to_raw(&[0x30, 6, 2, 1, 1, 2, 1, 1], 256).is_some());
         for der in
             [&[0x30, 7, 2, 2, 0, 1, 2, 1, 1][..], &[0x30, 6, 2, 1, 0x81, 2, 1, 1], &[0x30, 5, 2, 0, 2, 1, 1]]
         {
-            assert_eq!(ecdsa_numbers(der, 256), None, "{der:?}");
+            assert_eq!(ecdsa_der_to_raw(der, 256), None, "{der:?}");
         }
     }
 }

@@ -45,7 +45,7 @@ fn certificate_has_requested_fields() {
             Usage::Authority(Some(1)),
         );
         assert_eq!((root.is_authority(), root.may_sign_certificates()), (Some(true), true));
-        assert!(root.names_as_issuer(&root) && root.has_extensions());
+        assert!(root.claims_issuer(&root) && root.has_extensions());
         root.check_signature(&root).unwrap();
         assert_eq!((root.not_before(), root.not_after()), (NOW, NOW + 10));
         assert_eq!(root.subject(), "CN=root,O=the test");
@@ -54,7 +54,7 @@ fn certificate_has_requested_fields() {
         let issuer = Issuer { key: &authority, certificate: Some(&root) };
         let leaf = issue(issuer, &key, "CN=a\\, b", Usage::Server(vec!["node.example".to_owned()]));
         assert_eq!((leaf.is_authority(), leaf.may_sign_certificates()), (Some(false), false));
-        assert!(leaf.names_as_issuer(&root) && !root.names_as_issuer(&leaf));
+        assert!(leaf.claims_issuer(&root) && !root.claims_issuer(&leaf));
         leaf.check_signature(&root).unwrap();
         assert_eq!(leaf.check_signature(&leaf).unwrap_err().code, ReturnCode::SIGNATURE_INVALID);
         assert_eq!(leaf.public_key_info().unwrap(), key.public_key_info().unwrap());

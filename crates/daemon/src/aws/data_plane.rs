@@ -49,7 +49,7 @@ impl DataPlane for DaemonDataPlane {
     }
 
     fn is_needed(&self, archive: &str) -> bool {
-        self.backups().needed().contains(archive)
+        self.backups().protected_ids().contains(archive)
     }
 
     fn find_address(
@@ -140,11 +140,11 @@ impl DataPlane for DaemonDataPlane {
     }
 
     fn copy_archive(&self, id: &str, origin: BackupOrigin) -> Result<BackupInfo, DataPlaneError> {
-        self.backups().copy_for(id, origin).map_err(failed)
+        self.backups().copy_for_cloudhsm_api(id, origin).map_err(failed)
     }
 
     fn delete_archive(&self, id: &str, deletion_time: u64) -> Result<BackupInfo, DataPlaneError> {
-        self.backups().delete_at(id, deletion_time).map_err(failed)
+        self.backups().schedule_deletion_at(id, deletion_time).map_err(failed)
     }
 
     fn undelete_archive(&self, id: &str) -> Result<BackupInfo, DataPlaneError> {
@@ -152,7 +152,7 @@ impl DataPlane for DaemonDataPlane {
     }
 
     fn keep_archive(&self, id: &str, forever: bool) -> Result<BackupInfo, DataPlaneError> {
-        self.backups().keep(id, forever).map_err(failed)
+        self.backups().set_never_expires(id, forever).map_err(failed)
     }
 
     fn manage_retention(&self, clusters: &[String]) {

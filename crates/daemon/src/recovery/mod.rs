@@ -89,16 +89,17 @@ pub fn backup_command(
         }
         // Without a destination, the copy is a new backup in this installation. With one, it's an export.
         BackupCommand::Copy { id, to: None } => {
-            audited(manager, backups.copy(&id, None)?, |id| OwnerAction::CreateBackup { id })
+            audited(manager, backups.copy(&id)?, |id| OwnerAction::CreateBackup { id })
         }
-        BackupCommand::Copy { id, to } => {
-            audited(manager, backups.copy(&id, to.as_deref())?, |id| OwnerAction::ExportBackup { id })
+        BackupCommand::Copy { id, to: Some(path) } => {
+            audited(manager, backups.export(&id, &path)?, |id| OwnerAction::ExportBackup { id })
         }
         BackupCommand::Delete { id } => {
-            audited(manager, backups.delete(&id, SystemClock.now())?, |id| OwnerAction::DeleteBackup { id })
+            let backup = backups.schedule_deletion(&id, SystemClock.now())?;
+            audited(manager, backup, |id| OwnerAction::DeleteBackup { id })
         }
         BackupCommand::Undelete { id } => backups.undelete(&id)?,
-        BackupCommand::Keep { id, forever } => backups.keep(&id, forever)?,
+        BackupCommand::Keep { id, forever } => backups.set_never_expires(&id, forever)?,
     };
     Ok(ControlResponse::Backup(Box::new(info)))
 }

@@ -151,7 +151,7 @@ fn invalid_trust_anchor_is_refused() {
         let request = Request::RegisterTrustAnchor { certificate: Blob::from(changed.as_slice()) };
         if let Ok(Response::TrustAnchors(added)) = admin.ask(request) {
             let taken = Certificate::from_der(&changed).unwrap();
-            assert!(!taken.names_as_issuer(&taken), "byte {at}");
+            assert!(!taken.claims_issuer(&taken), "byte {at}");
             admin.ask(Request::DeregisterTrustAnchor { reference: added[0].reference }).unwrap();
         }
     }

@@ -41,8 +41,8 @@ pub fn lock_memory() -> Result<(), LockMemoryError> {
 
 /// Raises the limit on open files as far as an unprivileged process can. On failure, returns the limit that
 /// remains in effect (`None` means unlimited), together with the error.
-pub fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)> {
-    system::raise_limit_of_open_files()
+pub fn raise_open_file_limit() -> Result<(), (Option<u64>, io::Error)> {
+    system::raise_open_file_limit()
 }
 
 /// Starts a new session, so that this process outlives its terminal. Does nothing on Windows, where

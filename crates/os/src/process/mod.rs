@@ -20,7 +20,7 @@ pub use self::children::{
 };
 pub use self::current::{
     LockMemoryError, block_debuggers, disable_core_dumps, host_name, keep_new_files_private, leave_terminal,
-    lock_memory, own_program, parent_program, raise_limit_of_open_files, release_free_memory,
+    lock_memory, own_program, parent_program, raise_open_file_limit, release_free_memory,
 };
 pub use self::privileges::{act_as_owner_of, as_root, become_root};
 #[cfg(unix)]

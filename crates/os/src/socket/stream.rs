@@ -199,7 +199,7 @@ impl Stream {
 
     /// Returns whether the peer has closed its write half, without blocking. In portable mode, the result is
     /// false as long as unread data remains.
-    pub fn has_ended_sending(&self) -> bool {
+    pub fn has_closed_write_half(&self) -> bool {
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
             return self.poll(PollFlags::RDHUP, Some(Duration::ZERO)) == Ok(true);

@@ -61,10 +61,12 @@ fn port_file_connects_client_and_server() {
     let mut received = [0; 4];
     accepted.read_exact(&mut received).unwrap();
     assert_eq!(&received, b"abcd");
-    assert!(!accepted.has_ended_sending() && !accepted.is_closed_or_readable());
+    assert!(!accepted.has_closed_write_half() && !accepted.is_closed_or_readable());
     drop(client);
     accepted.wait_readable(Some(SOON)).unwrap();
-    assert!(accepted.has_ended_sending() && accepted.is_closed_or_readable() && accepted.wait_closed(SOON));
+    assert!(
+        accepted.has_closed_write_half() && accepted.is_closed_or_readable() && accepted.wait_closed(SOON)
+    );
 }
 
 #[test]
@@ -97,7 +99,7 @@ fn client_without_the_secret_gets_nothing() {
 #[test]
 fn silent_clients_are_limited_and_block_nobody() {
     // Both ends of all connections are in this process, and a terminal on macOS allows only 256 open files.
-    crate::process::raise_limit_of_open_files().unwrap();
+    crate::process::raise_open_file_limit().unwrap();
     let server = Server::start();
     let mut silent: Vec<_> = (0..=MAX_HANDSHAKES).map(|_| server.connect_without_secret()).collect();
     assert_eq!(silent[0].read(&mut [0]).unwrap(), 0);

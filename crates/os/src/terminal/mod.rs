@@ -15,7 +15,7 @@ use self::windows as system;
 
 /// Whether a backslash in a command line escapes the next character. On Windows, a backslash is the path
 /// separator instead.
-pub const BACKSLASH_QUOTES: bool = cfg!(unix);
+pub const BACKSLASH_ESCAPES: bool = cfg!(unix);
 
 /// The keys that signal the end of input on a terminal, for use in prompts.
 pub const END_OF_INPUT: &str = if cfg!(windows) { "Ctrl-Z and Enter" } else { "Ctrl-D" };

@@ -93,7 +93,7 @@ impl Pin {
             epoch,
             is_tentative: false,
             has_derived_keys: keys.is_derived,
-            parameters: password::without_output(hash)?,
+            parameters: password::redact_output(hash)?,
             sealed_keys: key_from_hash(hash).seal(NO_AAD, &keys.bytes),
         })
     }

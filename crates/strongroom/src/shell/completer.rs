@@ -7,7 +7,7 @@ use rustyline::completion::{Completer, FilenameCompleter, Pair};
 use rustyline::highlight::Highlighter;
 use rustyline::hint::Hinter;
 use rustyline::validate::Validator;
-use strongroom_os::terminal::{self, BACKSLASH_QUOTES};
+use strongroom_os::terminal::{self, BACKSLASH_ESCAPES};
 
 use super::grammar::Grammar;
 use crate::completion::{self, Candidate, Candidates, Line};
@@ -73,6 +73,6 @@ fn to_pair(candidate: Candidate, suffix: &str) -> Option<Pair> {
 
     // The insertion replaces the whole word including any opening quote, so it's escaped as on an empty line.
     // On Windows, where a backslash escapes nothing, it's put in quotes instead.
-    let quoted = if BACKSLASH_QUOTES { Line::default().quoted(&text)? } else { terminal::quoted(&text) };
+    let quoted = if BACKSLASH_ESCAPES { Line::default().quoted(&text)? } else { terminal::quoted(&text) };
     Some(Pair { replacement: quoted + suffix, display: text })
 }

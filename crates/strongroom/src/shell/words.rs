@@ -2,7 +2,7 @@
 
 use std::str::Chars;
 
-use strongroom_os::terminal::BACKSLASH_QUOTES;
+use strongroom_os::terminal::BACKSLASH_ESCAPES;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
@@ -29,7 +29,7 @@ pub(crate) fn split(line: &str) -> Result<Vec<Zeroizing<String>>, CliError> {
         let word = current_word.get_or_insert_with(|| Zeroizing::new(String::with_capacity(line.len())));
         match character {
             '\'' | '"' => read_quoted(&mut characters, character, word)?,
-            '\\' if BACKSLASH_QUOTES => word.push(characters.next().ok_or_else(trailing_backslash_error)?),
+            '\\' if BACKSLASH_ESCAPES => word.push(characters.next().ok_or_else(trailing_backslash_error)?),
             _ => word.push(character),
         }
     }
@@ -40,7 +40,7 @@ pub(crate) fn split(line: &str) -> Result<Vec<Zeroizing<String>>, CliError> {
 
 /// Appends the characters up to the closing `quote` to `word`, and consumes that quote.
 fn read_quoted(characters: &mut Chars<'_>, quote: char, word: &mut String) -> Result<(), CliError> {
-    let allows_escapes = BACKSLASH_QUOTES && quote == '"';
+    let allows_escapes = BACKSLASH_ESCAPES && quote == '"';
     while let Some(character) = characters.next() {
         if character == quote {
             return Ok(());

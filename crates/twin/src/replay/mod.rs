@@ -57,7 +57,7 @@ pub struct Rejection {
     /// The code that the function returns.
     pub code: ReturnCode,
     /// Whether the `Init` function succeeds, so that only the operation's next call fails.
-    pub is_later: bool,
+    pub is_after_init: bool,
     /// The rule's line number in the file.
     pub line: u32,
 }
@@ -138,7 +138,7 @@ impl Rejection {
             subject,
             question: entry.question,
             code: entry.answer.code()?,
-            is_later: matches!(entry.answer, Answer::RejectedAfterInit(_)),
+            is_after_init: matches!(entry.answer, Answer::RejectedAfterInit(_)),
             line: entry.line,
         })
     }

@@ -37,7 +37,7 @@ impl Twin {
             subject: Subject::Mechanisms,
             question,
             code,
-            is_later: false,
+            is_after_init: false,
             line: list_entry.line,
         })
     }
@@ -110,7 +110,13 @@ impl Twin {
 
         let too_long = self.rejection(subject, Keyword::TooLong);
         let code = too_long.map_or(ReturnCode::DATA_LEN_RANGE, |rejection| rejection.code);
-        Some(Rejection { subject, question: Keyword::TooLong.into(), code, is_later: true, line: limit.line })
+        Some(Rejection {
+            subject,
+            question: Keyword::TooLong.into(),
+            code,
+            is_after_init: true,
+            line: limit.line,
+        })
     }
 }
 

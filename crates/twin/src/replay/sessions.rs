@@ -40,7 +40,7 @@ impl Twin {
             subject: Subject::Token,
             question: entry.question,
             code: ReturnCode::SESSION_COUNT,
-            is_later: false,
+            is_after_init: false,
             line: entry.line,
         })
     }

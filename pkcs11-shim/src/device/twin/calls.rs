@@ -81,7 +81,7 @@ impl CheckedCall<'_> {
         // message would let all later messages pass.
         let can_defer = function.stage() == Stage::Init && !function.is_for_messages();
         let (deferred, immediate): (Vec<_>, Vec<_>) =
-            rejections.into_iter().partition(|rejection| rejection.is_later && can_defer);
+            rejections.into_iter().partition(|rejection| rejection.is_after_init && can_defer);
         self.device.enforce(immediate)?;
 
         if let Err(error) = body() {

@@ -17,7 +17,7 @@ use strongroom_daemon_audit::Logs;
 use strongroom_daemon_backups::{BackupPolicy, Backups};
 use strongroom_daemon_home::{Home, KeyRing, KeySource, ListedFile};
 use strongroom_daemon_listener::SharedState;
-use strongroom_daemon_machines::{SharedStores, leave, own_address};
+use strongroom_daemon_machines::{SharedStores, leave_if_requested, own_address};
 use strongroom_store::StoreFollower;
 
 use crate::cluster::addresses::{Addresses, Network};
@@ -188,7 +188,7 @@ impl<'a> Startup<'a> {
         let inventory = self.backups.inventory();
 
         // Leave etcd now if the last cluster was moved out of it before this start.
-        leave(home, keys.first_root())?;
+        leave_if_requested(home, keys.first_root())?;
         self.stores = SharedStores::open(home, keys.first_root())?.map(Arc::new);
         let Some(stores) = &self.stores else { return Ok(()) };
         self.service_certificates.add_etcd(stores.settings());

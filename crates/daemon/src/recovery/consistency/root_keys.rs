@@ -48,7 +48,7 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
 
 /// Warns of backups that are encrypted under root keys which the daemon doesn't have.
 fn unreadable_backups(manager: &ClusterManager) -> Option<Problem> {
-    let (count, later_backup) = manager.backups().under_other_keys();
+    let (count, later_backup) = manager.backups().count_under_other_keys();
     let text = match count {
         0 => return None,
         1 => "A backup needs root keys that the daemon lacks".to_owned(),

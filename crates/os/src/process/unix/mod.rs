@@ -137,7 +137,7 @@ pub(super) fn lock_memory() -> Result<(), LockMemoryError> {
     Err(LockMemoryError::Unsupported)
 }
 
-pub(super) fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)> {
+pub(super) fn raise_open_file_limit() -> Result<(), (Option<u64>, io::Error)> {
     // Briefly using a high descriptor makes Linux grow the descriptor table now. Once the process has several
     // threads, each growth waits for an RCU grace period, which takes more than 10 ms.
     let _ = rustix::io::fcntl_dupfd_cloexec(io::stderr(), RESERVED_DESCRIPTORS - 1);

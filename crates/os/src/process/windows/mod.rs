@@ -131,7 +131,7 @@ pub(super) fn lock_memory() -> Result<(), LockMemoryError> {
     Err(LockMemoryError::Unsupported)
 }
 
-pub(super) fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)> {
+pub(super) fn raise_open_file_limit() -> Result<(), (Option<u64>, io::Error)> {
     // There is nothing to raise, because Windows already allows each process 16 million handles.
     Ok(())
 }

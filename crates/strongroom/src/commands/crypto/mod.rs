@@ -3,7 +3,7 @@
 mod input;
 
 use serde_json::json;
-use strongroom_crypto::x509::ecdsa_numbers;
+use strongroom_crypto::x509::ecdsa_der_to_raw;
 use strongroom_model::{
     Algorithm, Blob, Error, Handle, KeyType, Mechanism, MechanismType, ObjectClass, ObjectInfo, ReturnCode,
     Role,
@@ -172,7 +172,7 @@ fn read_signature(option: &SignatureOption) -> Result<Vec<Blob>, CliError> {
 /// that parses as DER is tried in converted form first, and then unchanged.
 fn signature_formats(key: &ObjectInfo, signature: Blob) -> Vec<Blob> {
     if key.key_type == Some(KeyType::Ec)
-        && let Some(converted) = ecdsa_numbers(&signature, key.size)
+        && let Some(converted) = ecdsa_der_to_raw(&signature, key.size)
     {
         return vec![converted, signature];
     }

@@ -78,7 +78,7 @@ impl ClusterHost {
         // If the command uses SoftHSM tokens, their daemons read these options from the run directory.
         let has_client_options = !self.client_options.is_empty();
         let token_options = Options {
-            is_of_explore: true,
+            belongs_to_explore: true,
             ..Options::for_cluster(self.seed.first(), home, has_client_options)
         };
         let run_directory = RunDirectory::create(home, &token_options)?;

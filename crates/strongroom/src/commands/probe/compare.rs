@@ -38,8 +38,8 @@ pub(super) fn run(first: &ProfileArg, second: &ProfileArg, shows_all: bool) -> R
     ));
     for same_kind in differences.chunk_by(|a, b| a.kind == b.kind) {
         let heading = match same_kind[0].kind {
-            DifferenceKind::OnlyFirstRefuses => format!("Only {first} refuses"),
-            DifferenceKind::OnlySecondRefuses => format!("Only {second} refuses"),
+            DifferenceKind::OnlyFirstRejects => format!("Only {first} refuses"),
+            DifferenceKind::OnlySecondRejects => format!("Only {second} refuses"),
             DifferenceKind::Values => format!("Defaults and values, as {first} / {second}"),
             DifferenceKind::Codes => format!("Return codes, as {first} / {second}"),
         };
@@ -77,7 +77,7 @@ fn difference_json(Difference { kind, subject, question, answers: [first, second
 fn add_differences(mut text: Text, differences: &[Difference], shows_all: bool) -> Text {
     let (max_lines, max_names) = match differences[0].kind {
         _ if shows_all => (usize::MAX, usize::MAX),
-        DifferenceKind::OnlyFirstRefuses => (MAX_REJECTION_LINES, MAX_NAMES),
+        DifferenceKind::OnlyFirstRejects => (MAX_REJECTION_LINES, MAX_NAMES),
         _ => (MAX_OTHER_LINES, MAX_NAMES),
     };
 
@@ -133,8 +133,8 @@ fn rank(difference: &Difference) -> u8 {
 /// Formats a difference's outcome: the error if only one device rejects the call, or else both answers.
 fn outcome(Difference { kind, answers: [first, second], .. }: &Difference) -> String {
     match kind {
-        DifferenceKind::OnlyFirstRefuses => first.to_string(),
-        DifferenceKind::OnlySecondRefuses => second.to_string(),
+        DifferenceKind::OnlyFirstRejects => first.to_string(),
+        DifferenceKind::OnlySecondRejects => second.to_string(),
         DifferenceKind::Values | DifferenceKind::Codes => format!("{first} / {second}"),
     }
 }

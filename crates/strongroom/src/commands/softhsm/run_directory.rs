@@ -57,7 +57,8 @@ pub(crate) struct Options {
     /// Whether `--profile` names a twin, which makes the module imitate another device.
     pub(crate) has_twin: bool,
     /// Whether `explore` has created the directory, rather than `run`.
-    pub(crate) is_of_explore: bool,
+    #[serde(rename = "is_of_explore")]
+    pub(crate) belongs_to_explore: bool,
     /// The `client.toml` with the twin and the values of `--client`, if the run has either.
     pub(crate) client_config: Option<PathBuf>,
 }
@@ -83,9 +84,9 @@ impl Options {
         Self { capacity: cluster.capacity, has_twin, client_config, ..Self::default() }
     }
 
-    /// Returns whether any option changes the behavior of a token. `is_of_explore` alone doesn't.
+    /// Returns whether any option changes the behavior of a token. `belongs_to_explore` alone doesn't.
     pub(super) fn has_effect(&self) -> bool {
-        *self != Self { is_of_explore: self.is_of_explore, ..Self::default() }
+        *self != Self { belongs_to_explore: self.belongs_to_explore, ..Self::default() }
     }
 }
 

@@ -68,7 +68,7 @@ impl Membership {
         if needs_ownership {
             // The `--setup` command of `explore` gets no bookmark. Its run directory outlives the command, so
             // later daemons would mistake the setup for a run that is still in progress.
-            let is_explore_setup = options.is_of_explore && run.exploration.is_none();
+            let is_explore_setup = options.belongs_to_explore && run.exploration.is_none();
             if !is_explore_setup {
                 bookmark::write(token, run);
             }

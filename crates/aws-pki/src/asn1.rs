@@ -105,8 +105,8 @@ pub(crate) fn duplicate_extension(extensions: &[Extension]) -> Option<&Oid> {
 /// The value of the BasicConstraints extension.
 #[derive(Debug, Clone, Copy, Sequence)]
 pub(crate) struct BasicConstraints {
-    #[asn1(default = "Default::default")]
     /// The `cA` flag: whether the certificate belongs to a CA.
+    #[asn1(default = "Default::default")]
     pub(crate) is_authority: bool,
     pub(crate) path_length: Option<u64>,
 }

@@ -127,7 +127,8 @@ pub fn verify_export(
         checker.check_line(EXPORT_FILE, line_number, line);
     }
 
-    // Report each head that has no records. Such a stream has no checker, which would detect their removal.
+    // Report each head that names a record although the export has no record of its stream. Only streams
+    // with records have a checker, so nothing else would detect that a whole stream was removed.
     for (hsm, head) in &heads {
         if !checkers.contains_key(hsm)
             && let Some(last) = head.sequence

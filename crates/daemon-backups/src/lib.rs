@@ -184,7 +184,7 @@ impl Backups {
         Ok(info)
     }
 
-    /// Adds a copy of a backup to the catalog, and returns the copy's entry.
+    /// Adds a copy of a backup to the catalog, and returns the copy's entry. Copies don't expire.
     pub fn copy(&self, id: &str) -> Result<BackupInfo, BackupError> {
         let original = self.catalog.find_active(id)?;
         let archive = self.open_intact(id)?;

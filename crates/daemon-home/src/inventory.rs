@@ -34,8 +34,8 @@ pub struct Inventory {
     pub apis: BTreeSet<AwsApi>,
     /// The CA files and configuration files that must exist.
     pub files: BTreeSet<ListedFile>,
-    /// Whether this inventory was rebuilt after the original was lost, and so may be incomplete. A backup or
-    /// a restore clears the flag.
+    /// Whether this inventory was rebuilt after the original was lost, and so may be incomplete. A restore,
+    /// or a backup of the whole installation, can clear the flag.
     pub is_rebuilt: bool,
     /// For each API, a revision that its store is known to have reached. If the store has a lower revision,
     /// it was rolled back.

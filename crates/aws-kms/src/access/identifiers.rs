@@ -66,8 +66,8 @@ pub(crate) fn resolve(
 
 /// Returns the alias name in a key identifier, if the identifier is an alias name or an alias ARN.
 pub(crate) fn alias_in(identifier: &str) -> Option<&str> {
+    // The resource is the last of an ARN's six fields.
     let resource =
-        // The resource is the last of an ARN's six fields.
         if identifier.starts_with("arn:") { identifier.splitn(6, ':').last()? } else { identifier };
     if resource.starts_with("alias/") { Some(resource) } else { None }
 }

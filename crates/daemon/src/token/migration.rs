@@ -23,7 +23,7 @@ use super::{TokenServiceError, open_in_memory, user_name};
 const ENCRYPTED_CONTEXT: &str = "softhsm import: encrypted";
 /// The key derivation context of a role's placeholder password, while that role's PIN was unknown.
 const UNCLAIMED_CONTEXT: &str = "softhsm import: unclaimed";
-/// The maximum size of the file that lists the copied objects.
+/// The maximum size of the file that lists the copied objects, in bytes.
 const MAX_MARKER_LEN: usize = 64 * 1024 * 1024;
 /// The attributes that were recomputed for the copy. No client can change them, so they are ignored in
 /// comparisons.

@@ -1,6 +1,7 @@
 //! The mechanisms that the probe tries, and their *baselines*: the most common parameters of each.
 //!
-//! The probe doesn't use any other mechanism. It only records what the device's list of mechanisms says.
+//! Apart from these and the default key generators, the probe tries no mechanism. For the others, a twin
+//! relies on the device's list of mechanisms.
 
 use strongroom_model::{
     AgreementKdf, Algorithm, AttributeType, Blob, Hash, KeyType, Mechanism, MechanismType as M, Params,

@@ -111,7 +111,7 @@ impl Session {
     /// the user from typing a new password twice for a request that would be rejected.
     pub(crate) fn check_users_need_no_approval(&self) -> Result<(), CliError> {
         let requirement = self.quorum_requirement(Service::User, None)?;
-        // A quorum applies only to officers' requests, and only if its value is at least 2.
+        // The `user` service's quorum applies only to officers, and only if its value is at least 2.
         if self.require_login()?.role != Role::Admin || requirement.approvals <= 1 {
             return Ok(());
         }

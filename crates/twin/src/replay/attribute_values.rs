@@ -188,7 +188,7 @@ impl Twin {
     /// Returns whether the device's `value` replaces the cluster's for a flag that describes a key's history,
     /// such as `CKA_LOCAL`. Templates can't set these flags, so the twin can only change how they are read.
     fn overrides_history_flag(&self, object: &Object, attribute: A, value: bool) -> bool {
-        // Reporting true could vouch for a key that has been exposed, so it needs `--weak-default_subject`.
+        // Reporting true could vouch for a key that has been exposed, so it needs `--weak-defaults`.
         if value && !self.weak_defaults {
             return false;
         }

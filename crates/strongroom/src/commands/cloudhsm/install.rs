@@ -69,8 +69,8 @@ pub(super) fn install(jar: Option<&Path>, versions: &[String]) -> Result<Install
 /// Removes Strongroom's links from `/opt/cloudhsm/java` if that directory has a foreign jar, and returns a
 /// warning in that case.
 ///
-/// The class path `/opt/cloudhsm/java/*` includes every jar in the directory. So Strongroom's jar could
-/// shadow AWS's jar even under a different file name.
+/// Programs load every jar in the directory (class path `/opt/cloudhsm/java/*`), or the last one that they
+/// find. So Strongroom's jar could shadow AWS's jar even under a different file name.
 pub(super) fn yield_to_foreign_jar(journal: &mut Journal) -> Result<Option<String>, CliError> {
     let Some(foreign_jar) = existing_jars().into_iter().find(|jar| is_foreign_jar(jar, journal)) else {
         return Ok(None);

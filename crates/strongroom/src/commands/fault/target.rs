@@ -66,7 +66,8 @@ pub(super) fn send<T: FromResponse>(
 ) -> Result<Response<T>, CliError> {
     let (home, cluster) = match selected_cluster(selection) {
         Ok(local) => local,
-        // An explicit `--home` rules out the listener for remote faults.
+        // If an explicit `--home` is unusable or has no such cluster, report that instead of trying the
+        // listener for remote faults.
         Err(error) if selection.home.home.is_some() => return Err(error),
         Err(_) => return send_to_listener(client_config(selection)?, request, rejection_code),
     };

@@ -13,6 +13,14 @@ use super::{PIN, SOFTHSM, SoftHsm, data};
 
 const OBJECTS: u64 = 400;
 
+/// Returns the number of objects in the daemon's cluster `name`, or 0 if that cluster doesn't exist yet.
+fn object_count(cluster: &Cluster, name: &str) -> u64 {
+    let status = data(&run(&mut cluster.strongroom(&["status"])));
+    let clusters = status["clusters"].as_array().expect("clusters");
+    let found = clusters.iter().find(|one| one["name"] == name);
+    found.and_then(|one| one["objects"].as_u64()).unwrap_or_default()
+}
+
 #[test]
 fn an_interrupted_import_begins_anew_and_imports_nothing_twice() {
     alone(|| {
@@ -37,12 +45,7 @@ fn an_interrupted_import_begins_anew_and_imports_nothing_twice() {
             fs::read_dir(softhsm.tokens()).expect("a folder").next().expect("a token").expect("an entry");
         fs::write(token.path().join("new.object"), "").expect("a file");
 
-        let objects = || {
-            let status = data(&run(&mut cluster.strongroom(&["status"])));
-            let clusters = status["clusters"].as_array().expect("clusters");
-            let this = clusters.iter().find(|one| one["name"] == "many");
-            this.and_then(|one| one["objects"].as_u64()).unwrap_or_default()
-        };
+        let objects = || object_count(&cluster, "many");
         let printed = cluster.folder().join("printed");
         let start = |more_than: u64| {
             let output = fs::File::create(&printed).expect("a file");
@@ -86,6 +89,33 @@ fn an_interrupted_import_begins_anew_and_imports_nothing_twice() {
         assert_eq!(objects(), OBJECTS);
         assert!(softhsm.refusal(&["--pin", PIN]).contains("cluster many already exists"));
     });
+}
+
+#[test]
+fn interrupted_import_into_restored_cluster_can_be_repeated() {
+    let cluster = Cluster::start();
+    let softhsm = SoftHsm::new(&cluster);
+    softhsm.create("one", PIN);
+    softhsm.tool("one", PIN, &["--keygen", "--key-type", "AES:32", "--label", "aes"]);
+
+    // After a restore in place, the nodes report another serial number than the daemon's status.
+    run(&mut cluster.strongroom(&["up", "--cluster", "one", "--uninitialized", "--nodes", "1"]));
+    let deleted = data(&run(&mut cluster.strongroom(&["cluster", "delete", "--cluster", "one", "--yes"])));
+    let restore = deleted["restore"].as_str().expect("a command").split(' ').skip(1);
+    run(cluster.command(bin_dir().join("strongroom")).args(restore));
+
+    // The first object is the import's marker. The delay keeps the import from finishing before it's killed.
+    run(&mut cluster.strongroom(&["fault", "node", "delay", "0", "500", "--cluster", "one"]));
+    let mut import = Background::start(&mut softhsm.command(&["--pin", PIN]));
+    wait_until("the marker exists", Duration::from_secs(60), || object_count(&cluster, "one") > 0);
+    import.signal(Signal::KILL);
+    assert!(!import.wait(Duration::from_secs(10)).success(), "the import had finished already");
+    run(&mut cluster.strongroom(&["fault", "node", "delay", "0", "0", "--cluster", "one"]));
+
+    let imported = softhsm.import(&["--pin", PIN]);
+    let report = &imported["clusters"][0];
+    assert!(report["imported"] == 1 && report["skipped"] == false, "{report}");
+    assert_eq!(object_count(&cluster, "one"), 1);
 }
 
 #[test]

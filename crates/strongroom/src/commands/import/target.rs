@@ -71,8 +71,7 @@ impl Target {
     /// Anything that an interrupted import has left in the cluster is deleted first.
     pub(super) fn fill(&self, source: &Source, journal: &mut Journal) -> Result<Value, CliError> {
         self.initialize(&source.label)?;
-        let (_, serial) = self.session.label_and_serial()?;
-        journal.record_start(source, serial)?;
+        journal.record_start(source, self.token_serial()?)?;
         let marker = self.session.call(&Request::Create { template: marker_attributes() })?.into_object()?;
 
         let user = crypto_user(source);
@@ -94,9 +93,7 @@ impl Target {
         // The report is saved before the marker is deleted. After an interruption, the next import therefore
         // finds at least one of the two, and recognizes the cluster as the result of an import.
         let report = self.report(source, &imported);
-        let (_, serial) = self.session.label_and_serial()?;
-        let (token_serial, _) = strongroom_model::split_serial(&serial);
-        journal.record_report(source, token_serial.to_owned(), report.clone())?;
+        journal.record_report(source, self.token_serial()?, report.clone())?;
         self.execute(&Request::Destroy { handle: marker.handle })?;
         Ok(report)
     }
@@ -129,6 +126,14 @@ impl Target {
             "refused": imported.rejected,
             "changed": changed,
         })
+    }
+
+    /// Returns the serial number as the daemon's status shows it, which the journal is compared with. After a
+    /// restore in place, the nodes report a longer one.
+    fn token_serial(&self) -> Result<String, CliError> {
+        let (_, serial) = self.session.label_and_serial()?;
+        let (token_serial, _) = strongroom_model::split_serial(&serial);
+        Ok(token_serial.to_owned())
     }
 
     fn log_in_officer(&self) -> Result<(), CliError> {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use strongroom_testkit::{Cluster, wait_until};
 use strongroom_tests::handshakes::shake_hands;
-use strongroom_tests::nginx::{Nginx, Request, children, is_gone, signal};
+use strongroom_tests::nginx::{Nginx, Request, children, is_gone, is_stopped, signal};
 
 const PROTOCOLS: [&str; 2] = ["TLSv1.2", "TLSv1.3"];
 const AT_ONCE: usize = 8;
@@ -48,7 +48,9 @@ fn each_worker_serves_alone_with_every_key() {
     for alone in &workers {
         let others: Vec<u32> = workers.iter().copied().filter(|worker| worker != alone).collect();
         for other in &others {
+            // Until a worker has stopped, the kernel can wake it instead of the other one for a connection.
             signal(*other, Signal::STOP);
+            wait_until("the other worker has stopped", LIMIT, || is_stopped(*other));
         }
         let before = nginx.requests().len();
         for label in ["rsa", "ec"] {

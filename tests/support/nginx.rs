@@ -245,6 +245,11 @@ pub fn is_gone(process: u32) -> bool {
     fs::read_to_string(format!("/proc/{process}/stat")).map_or(true, |stat| stat.contains(") Z "))
 }
 
+/// Returns whether a signal has stopped a process.
+pub fn is_stopped(process: u32) -> bool {
+    fs::read_to_string(format!("/proc/{process}/stat")).is_ok_and(|stat| stat.contains(") T "))
+}
+
 /// Sends a signal to a process, which may be gone.
 pub fn signal(process: u32, signal: Signal) {
     let _ = kill_process(pid(process), signal);

@@ -45,7 +45,7 @@ pub struct Options {
     pub known: KnownFindings,
     /// The path of the file of known findings, for messages. The file may not exist.
     pub known_file: PathBuf,
-    /// The file of `--twin`, which describes another device for the cluster to imitate.
+    /// The twin file that `--profile` names, which describes a device for the cluster to imitate.
     pub twin: Option<PathBuf>,
     /// The user's working directory.
     pub directory: PathBuf,

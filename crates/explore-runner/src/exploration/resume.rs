@@ -153,7 +153,7 @@ fn best_examples(runs: &BTreeMap<usize, EvaluatedRun>) -> HashMap<&String, usize
 }
 
 /// Returns the size and the modification time of each file that the command or the server's command line
-/// names, and of the `--twin` file, which describes the device that the cluster imitates.
+/// names, and of the twin file, which describes the device that the cluster imitates.
 fn named_file_versions(options: &Options) -> Vec<(u64, Option<SystemTime>)> {
     // With `--in-place`, the command may modify the files in its arguments, so only the program itself
     // counts.

@@ -226,7 +226,7 @@ fn indented_envelope(error_code: u8, data: &str) -> String {
     format!("{{\n  \"error_code\": {error_code},\n  \"data\": {}\n}}\n", data.replace('\n', "\n  "))
 }
 
-/// Replaces control and invisible characters with `\uXXXX`, because JSON is also read on terminals.
+/// Replaces control and invisible characters with `\u` escapes, because JSON is also read on terminals.
 ///
 /// Apart from line feeds, such characters occur only inside JSON strings, so the parsed value doesn't change.
 fn escape_hidden_characters(json: String) -> String {

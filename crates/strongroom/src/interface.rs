@@ -70,7 +70,8 @@ fn environment_variables_are_as_released() {
             name.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_' || byte.is_ascii_digit())
         };
 
-        // The variable for portable mode isn't released, because only Strongroom's own tests set it.
+        // `PORTABLE_VARIABLE` isn't part of the released interface, because only Strongroom's own tests set
+        // it.
         let names = names.filter(|name| *name != strongroom_os::PORTABLE_VARIABLE);
         found.extend(names.filter(plain).map(|name| format!("environment: {name}")));
     }

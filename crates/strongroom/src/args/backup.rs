@@ -139,7 +139,7 @@ impl From<PartName> for Part {
     }
 }
 
-/// A backup in the home.
+/// The options that select a backup in the home directory by its ID.
 #[derive(Debug, Args)]
 pub(crate) struct OneBackup {
     #[command(flatten)]
@@ -149,7 +149,7 @@ pub(crate) struct OneBackup {
     pub(crate) id: String,
 }
 
-/// A backup in the home or in a file.
+/// The options that select a backup by either its ID or its archive file, and that locate its root keys.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("image").required(true).args(["id", "file"]))]
 pub(crate) struct BackupSelector {

@@ -32,6 +32,8 @@ pub(crate) enum CloudHsmCommand {
     ///
     /// Files that `on` didn't write, or that have changed since, stay and are listed.
     Off {
+        // The conflict is between Strongroom's links in `/opt/cloudhsm/java` and a jar that other software
+        // has put into that directory.
         /// Only remove the jar's links, and only beside another jar; the packages use this
         #[arg(long, hide = true)]
         conflicting: bool,

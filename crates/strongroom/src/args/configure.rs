@@ -151,7 +151,8 @@ impl LibraryOptions {
     }
 }
 
-/// Options of AWS's tools that have no effect here. The command knows them so that it can say why.
+/// Options of AWS's configure tools that have no effect in Strongroom. They are parsed so that the command
+/// can explain why.
 #[derive(Debug, Args)]
 pub(crate) struct IneffectiveOptions {
     /// As it always is

@@ -114,7 +114,7 @@ pub(crate) struct Verify {
     pub(crate) signature: SignatureOption,
 }
 
-/// A signature over a message as it is.
+/// The arguments for signing with Ed25519, Ed25519ph or ML-DSA.
 #[derive(Debug, Args)]
 pub(crate) struct SignWhole {
     #[command(flatten)]
@@ -143,7 +143,7 @@ pub(crate) struct MlDsaHash {
     _name: Option<String>,
 }
 
-/// Which hash Ed25519ph takes; there is one.
+/// The option that names the hash function of Ed25519ph, which is always SHA-512.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Prehash {
     /// Hash function: sha512
@@ -161,7 +161,8 @@ pub(crate) struct SignatureOption {
     pub(crate) signature_path: Option<PathBuf>,
 }
 
-/// With which key, over what, for algorithms that take the message as it is.
+/// The options that select the key and the data of a signature, for algorithms without a choice of hash
+/// function: Ed25519, Ed25519ph and ML-DSA.
 #[derive(Debug, Args)]
 pub(crate) struct WholeMessage {
     /// Filter for exactly one key: attr.NAME=VALUE or key-reference=0x...
@@ -184,7 +185,7 @@ pub(crate) struct DataOption {
     pub(crate) data_path: Option<PathBuf>,
 }
 
-/// With which key, over what.
+/// The options that select the key, the hash function and the data of an RSA or ECDSA signature.
 #[derive(Debug, Args)]
 pub(crate) struct Message {
     /// Filter for exactly one key: attr.NAME=VALUE or key-reference=0x...

@@ -68,6 +68,7 @@ pub(crate) struct Explore {
     pub(crate) failed: bool,
     #[command(flatten)]
     pub(crate) choice: Choice,
+    // The value is `(K, N)`: shard K of N, numbered from 1.
     /// Run only a part of the plans, such as 1/4
     #[arg(long, value_name = "K/N", value_parser = parse_shard)]
     pub(crate) shard: Option<(usize, usize)>,
@@ -135,7 +136,7 @@ pub(crate) struct Explore {
     pub(crate) command: Vec<OsString>,
 }
 
-/// The options that choose plans, also for `trace plans`.
+/// The options that select the calls and failures for fault plans. `explore` and `trace plans` share them.
 #[derive(Debug, Args)]
 pub(crate) struct Choice {
     /// Only these functions, such as 'C_Sign*,C_Login,kms:*'

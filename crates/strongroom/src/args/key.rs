@@ -117,7 +117,7 @@ pub(crate) enum KeyCommand {
     },
 }
 
-/// One key.
+/// The options that select a cluster, a user and exactly one key.
 #[derive(Debug, Args)]
 pub(crate) struct OneKey {
     #[command(flatten)]

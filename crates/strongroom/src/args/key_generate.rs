@@ -90,7 +90,7 @@ pub(crate) struct Symmetric {
     pub(crate) acl: KeyAclArgs,
 }
 
-/// What any one new key is given.
+/// The options shared by commands that create a single key, as opposed to a key pair.
 #[derive(Debug, Args)]
 pub(crate) struct NewKeyArgs {
     #[command(flatten)]
@@ -106,7 +106,7 @@ pub(crate) struct NewKeyArgs {
     pub(crate) attributes: Vec<String>,
 }
 
-/// Who else may use the key, and how many must agree.
+/// The options that share a new key with other users, and set how many approvals its use and management need.
 #[derive(Debug, Args)]
 pub(crate) struct KeyAclArgs {
     /// Crypto users who can also use the key

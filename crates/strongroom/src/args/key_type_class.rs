@@ -37,11 +37,13 @@ impl KeyTypeClass {
     }
 
     pub(crate) const fn class(self) -> ObjectClass {
-        self.type_and_class().1
+        let (_, class) = self.type_and_class();
+        class
     }
 
     pub(crate) const fn key_type(self) -> KeyType {
-        self.type_and_class().0
+        let (key_type, _) = self.type_and_class();
+        key_type
     }
 
     const fn type_and_class(self) -> (KeyType, ObjectClass) {

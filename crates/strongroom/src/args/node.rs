@@ -36,7 +36,7 @@ pub(crate) enum NodeCommand {
     Remove(NodeArgs),
 }
 
-/// A node of a cluster.
+/// The arguments that select one node of a cluster.
 #[derive(Debug, Args)]
 pub(crate) struct NodeArgs {
     /// Number of the node

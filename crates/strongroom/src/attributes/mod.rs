@@ -150,8 +150,8 @@ pub(crate) fn to_json_member(attribute: AttributeType, value: &Value) -> Option<
 
 /// Returns cloudhsm-cli's name for a key type.
 pub(crate) fn key_type_name(key_type: KeyType) -> &'static str {
-    // This compares with `serves` instead of `==`, so that subtypes get the name of their general type. An
-    // HMAC key is shown as `generic-secret`, for example.
+    // Unlike `==`, `serves` also matches a subtype with its general type. So an HMAC key is shown as
+    // `generic-secret`, for example.
     KEY_TYPES.iter().find(|(_, known)| key_type.serves(*known)).map_or("other", |(name, _)| name)
 }
 
@@ -314,10 +314,15 @@ fn parse_value(format: ValueFormat, text: &str) -> Option<Value> {
         ValueFormat::Text => Value::from(text.as_bytes()),
         ValueFormat::Number => Value::Ulong(text.parse().ok()?),
         ValueFormat::Hex => Value::from(decode_hex(text)?),
-        ValueFormat::Class => Value::Ulong(CLASSES.iter().find(|(name, _)| *name == text)?.1.to_ck()),
-        ValueFormat::KeyType => Value::Ulong(KEY_TYPES.iter().find(|(name, _)| *name == text)?.1.to_ck()),
-        ValueFormat::Curve => Value::from(CURVES.iter().find(|(name, _)| *name == text)?.1),
+        ValueFormat::Class => Value::Ulong(value_named(&CLASSES, text)?.to_ck()),
+        ValueFormat::KeyType => Value::Ulong(value_named(&KEY_TYPES, text)?.to_ck()),
+        ValueFormat::Curve => Value::from(value_named(&CURVES, text)?),
     })
+}
+
+/// Looks up a name in a table of `(name, value)` pairs.
+fn value_named<T: Copy>(table: &[(&str, T)], wanted: &str) -> Option<T> {
+    table.iter().find(|(name, _)| *name == wanted).map(|(_, value)| *value)
 }
 
 fn decode_hex(text: &str) -> Option<Vec<u8>> {

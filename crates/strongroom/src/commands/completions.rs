@@ -25,7 +25,8 @@ fn script(shell: Shell) -> String {
         Shell::Bash => include_str!("../completion/strongroom.bash").into(),
         Shell::Zsh => include_str!("../completion/strongroom.zsh").into(),
         Shell::Fish => include_str!("../completion/strongroom.fish").into(),
-        // Other shells get a static script from clap, which sends no queries.
+        // Other shells get a static script from clap. Unlike the scripts above, it doesn't ask this program
+        // for completions.
         _ => {
             let mut script = Vec::new();
             generate(shell, &mut args::command(), "strongroom", &mut script);
@@ -80,8 +81,8 @@ fn format_candidate(shell: Shell, candidate: Candidate, kept: &Line) -> Option<S
     let Candidate { text, description } = candidate;
 
     match shell {
-        // Unlike zsh and fish, bash inserts a completion verbatim, so the text is quoted here. The start of
-        // the word that bash keeps is removed first.
+        // Unlike zsh and fish, bash inserts a completion verbatim, so the text is quoted here. `kept.partial`
+        // is the start of the word, which stays on the command line and so isn't inserted again.
         Shell::Bash => kept.quoted(text.strip_prefix(&kept.partial)?),
         // zsh separates a candidate from its description with a colon, so colons in the text are escaped.
         Shell::Zsh => {

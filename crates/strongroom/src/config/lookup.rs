@@ -37,7 +37,10 @@ pub(crate) fn for_module() -> Result<Choice, ConfigError> {
 /// Loads the configuration that [`for_module`] has found. This repeats the module's search instead of reading
 /// `choice.path`, because the file's name doesn't always reveal its format.
 pub(crate) fn load_as_module(choice: &Choice) -> Result<Config, ConfigError> {
-    as_caller(&choice.path, || Ok(Resolver::new(Caller::Module, &|name| env::var_os(name)).load()?.1))
+    as_caller(&choice.path, || {
+        let (_, config) = Resolver::new(Caller::Module, &|name| env::var_os(name)).load()?;
+        Ok(config)
+    })
 }
 
 /// Returns a warning if the PKCS#11 module wouldn't reach the cluster that commands use. `file` is the

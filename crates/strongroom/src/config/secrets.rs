@@ -149,7 +149,8 @@ pub(crate) fn is_approval_key_replaced(
     let request = ControlRequest::ApprovalKey { cluster: cluster.to_owned(), officer: officer.clone() };
     let Ok(registered) = call::<Option<Vec<u8>>>(home, request) else { return false };
 
-    // A corrupt saved key counts as current too, so that the attempt to sign with it reports the corruption.
+    // A corrupt saved key doesn't count as replaced, so that the attempt to sign with it reports the
+    // corruption.
     let Ok(public_key) = SigningKey::from_saved(home, saved).and_then(|key| key.public_key()) else {
         return false;
     };

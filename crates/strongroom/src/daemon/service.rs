@@ -113,7 +113,8 @@ impl Service {
         // Errors are ignored, because the caller reports why the start has failed.
         let _ = remove_environment_file();
 
-        // `self` has the properties from before the start, so stopping the service needs a new snapshot.
+        // `self` has the properties from before this command's start, so it shows whether systemd was already
+        // starting the service. If not, the service is stopped, based on freshly queried properties.
         if self.property("ActiveState") != "activating" {
             let _ = Self::query().and_then(|service| service.stop());
         }
@@ -139,7 +140,8 @@ impl Service {
     /// matched because systemd 219 prints `EnvironmentFile`, and later versions print `EnvironmentFiles`.
     fn property(&self, prefix: &str) -> String {
         let lines = self.properties.lines().filter(|line| line.starts_with(prefix));
-        lines.filter_map(|line| Some(line.split_once('=')?.1)).collect::<Vec<_>>().join(" ")
+        let values = lines.filter_map(|line| line.split_once('=')).map(|(_name, value)| value);
+        values.collect::<Vec<_>>().join(" ")
     }
 
     fn is_masked(&self) -> bool {

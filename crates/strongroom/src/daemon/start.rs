@@ -148,8 +148,9 @@ pub(crate) fn launch(
     }
 }
 
-/// Opens the daemon's log twice: for the daemon to append to, and for this process to read the new lines. A
-/// single handle wouldn't do, because the daemon's writes would move its position.
+/// Opens the daemon's log twice, and returns `(writer, reader)`. The daemon appends to the writer, and this
+/// process reads the new lines from the reader. A single handle wouldn't do, because the daemon's writes
+/// would move its position.
 fn open_log(home: &Home) -> io::Result<(File, File)> {
     let path = home.log();
     let writer = files::create(&path, PRIVATE, IfExists::Append)?;

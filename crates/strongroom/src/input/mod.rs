@@ -15,12 +15,15 @@ use crate::error::{CliError, ErrorCode};
 /// The initial capacity of a line buffer, in bytes. A line can contain a password, and growing the buffer
 /// would leave a copy in freed memory, so the capacity is enough for nearly all lines.
 const LINE_CAPACITY: usize = 1024;
-/// The maximum length of a line, in bytes. It's large because a line of interactive mode can contain data in
-/// base64.
+/// The exclusive limit on a line's length in bytes, counted up to and including the byte 0x0a. It's large
+/// because a line of interactive mode can contain data in base64.
 const MAX_LINE_LEN: usize = 16 << 20;
 
 thread_local! {
     /// The encoding of standard input, once it has been detected from the first line.
+    ///
+    /// A thread-local needs no lock, but it relies on one thread reading all lines. Another thread would
+    /// detect the encoding anew, from a line without a byte-order mark.
     static ENCODING: Cell<Option<Encoding>> = const { Cell::new(None) };
 }
 
@@ -52,10 +55,14 @@ fn read_line(
 
     let encoding = detected_encoding.unwrap_or(Encoding::Utf8);
 
-    // A UTF-8 byte-order mark is kept (see `next_line`), and a UTF-16 one is skipped.
-    let bom_len = if encoding == Encoding::Utf8 { 0 } else { Encoding::detect(&bytes).1 };
+    // A UTF-8 byte-order mark is kept (see `next_line`), and a UTF-16 one is skipped. The encoding is already
+    // known, so `detect` only measures the mark, which is 0 bytes long if this line has none.
+    let (_, bom_len) = Encoding::detect(&bytes);
+    let text_start = if encoding == Encoding::Utf8 { 0 } else { bom_len };
+
+    // A decoding error's message has no subject, as in "isn't text in UTF-8", so "it" is put in front.
     let mut line = encoding
-        .decode(&bytes[bom_len..])
+        .decode(&bytes[text_start..])
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, format!("it {error}")))?;
 
     let length = line.trim_end_matches(['\n', '\r']).len();
@@ -81,7 +88,10 @@ fn read_line_bytes(
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
 
-        let encoding = *detected_encoding.get_or_insert_with(|| Encoding::detect(&bytes).0);
+        let encoding = *detected_encoding.get_or_insert_with(|| {
+            let (encoding, _bom_len) = Encoding::detect(&bytes);
+            encoding
+        });
         if encoding == Encoding::Utf16Le && bytes.len() % 2 == 1 {
             // The read has stopped in the middle of a UTF-16 code unit, so read the unit's second byte.
             reader.by_ref().take(1).read_to_end(&mut bytes)?;

@@ -156,8 +156,8 @@ impl<'a> Loader<'a> {
                 local_key = match comparison.get(PrivateKey).and_then(StoredObject::public_key_info) {
                     // The private key is already stored, so just its public key is missing.
                     Some(info) => KeyMaterial::public(&info)?,
-                    // A self-signed certificate is signed in this process, so its key must be generated here
-                    // too.
+                    // The entry needs a self-signed certificate, which this process signs. That takes the
+                    // private key, so the key is generated here instead of in the cluster.
                     None if missing.contains(&ObjectClass::Certificate) => KeyMaterial::generate(spec)?,
                     None => return self.generate_in_cluster(entry, spec, &id),
                 };

@@ -257,7 +257,7 @@ impl Session {
                     ("--payload-approval", self.wrap_requirement(*key)?),
                     ("--wrapping-approval", self.wrap_requirement(*wrapping)?),
                 ];
-                // Either key may be unprotected: a quorum value below 2 needs no token.
+                // A key whose quorum value is below 2 needs no approval, so its option is left out.
                 requirements.retain(|(_, requirement)| requirement.approvals > 1);
                 return Ok(requirements);
             }

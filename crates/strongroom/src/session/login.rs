@@ -39,7 +39,8 @@ impl Session {
         let config = select_cluster(client_toml::preview(home, cluster)?, Some(cluster))?;
         let session = Self::new(home.clone(), config);
         session.log_in(Role::CryptoUser, user, &saved.password, None)?;
-        // A logout would commit a change to the cluster.
+        // This function promises not to change the cluster. A logout would commit a change, so the session
+        // skips it when it's dropped.
         session.state.skips_logout.set(true);
         Ok(session)
     }

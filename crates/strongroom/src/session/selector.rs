@@ -76,7 +76,8 @@ fn find_cloudhsm_cli_config(selector: &ClusterSelector) -> Result<(Home, Config)
 pub(super) fn load_config(file: &Path) -> Result<Config, CliError> {
     if matches!(file.try_exists(), Ok(false)) {
         let home = Home::of_file(file);
-        // The inventory lists the files that a home directory must have. A listed file has been lost.
+        // The inventory lists the files that a home directory must have. If it lists the missing file, that
+        // file has been lost, so the advice is to write it again.
         let is_lost = InventoryFile::new(&home).may_list(ListedFile::ClientConfig);
         let action = if is_lost { "write it again" } else { "create a cluster" };
         let up = CommandTarget::of_home(home.path()).command("up");
@@ -101,7 +102,9 @@ pub(crate) fn select_cluster(config: Config, name: Option<&str>) -> Result<Clust
     };
 
     let cluster = clusters.swap_remove(index);
-    // A placeholder table only keeps the later clusters in their slots, and has no cluster behind it.
+    // In `client.toml`, a cluster's position determines its slot number. An entry whose name starts with
+    // `UNUSED` only fills a gap, so that later clusters keep their numbers. There is no cluster to connect
+    // to.
     if cluster.name.starts_with(ClientFile::UNUSED) {
         let message =
             "the cluster in slot 0 was deleted, or only another machine has it: name one with --cluster";

@@ -12,7 +12,7 @@ use crate::args::Purpose;
 /// The number of bytes that each node contributes to `approval_data`.
 pub(super) const PART_LEN: usize = 80;
 
-// The positions of the fields within a part. Numbers are big-endian.
+// The positions of the fields within one node's `PART_LEN` bytes of `approval_data`. Numbers are big-endian.
 const VERSION_FIELD: Range<usize> = 0..2;
 const SERVICE_FIELD: Range<usize> = 2..4;
 const KEY_FIELD: Range<usize> = 8..16;

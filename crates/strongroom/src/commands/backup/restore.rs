@@ -85,8 +85,8 @@ impl Restorer<'_> {
         let mut restored = self.start_daemon_and_send()?;
         restore_client_files(home, &restored)?;
 
-        // The daemon's configuration isn't restored together with a single cluster, so that case needs no
-        // restart.
+        // With `--name`, only a single cluster is restored. The daemon's configuration then stays the same,
+        // so the daemon needs no restart.
         let status = match self.options.name {
             Some(_) => daemon::running_status(home)?,
             None => self.restart_if_needed(&mut restored)?,
@@ -192,7 +192,8 @@ impl Restorer<'_> {
             return Restart::Unnecessary;
         }
 
-        // The restore keeps the clusters that work, and applications may be connected to those clusters.
+        // Applications may be connected to the working clusters that the restore has kept. A restart would
+        // disconnect them, so it's left to the user.
         let may_be_in_use = restored.plan.kept.iter().any(|part| matches!(part, Part::Cluster(_)));
         if self.was_running && (may_be_in_use || !Service::is_installed_for(self.home)) {
             let option = aws_address.map(|address| format!(" with --aws {address}")).unwrap_or_default();

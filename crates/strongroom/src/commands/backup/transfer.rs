@@ -25,6 +25,8 @@ const MIN_FREE_BYTES: u64 = 1024 * 1024;
 
 /// The backup and the root keys that the command line names. The files are opened with the privileges of the
 /// user who ran the command, rather than those of the home directory's owner.
+///
+/// Exactly one of `id` and `file` is set, because clap requires either `--id` or `--file`.
 pub(super) struct BackupInput {
     /// The value of `--id`.
     id: Option<String>,
@@ -44,7 +46,8 @@ impl BackupInput {
 
     /// Makes the backup accessible to the daemon, and returns its location.
     ///
-    /// An archive file is copied into the home directory. The caller must keep the returned
+    /// An archive file is copied into the home directory, to a path that all commands share. The caller must
+    /// therefore hold the lock from [`secrets::lock`], and keep both the lock and the returned
     /// [`StagedArchive`] until the daemon has responded.
     pub(super) fn stage(&mut self, home: &Home) -> Result<(BackupSource, Option<StagedArchive>), CliError> {
         if let Some(id) = &self.id {
@@ -72,6 +75,7 @@ impl StagedArchive {
     /// Reserves the path without creating the file. All commands use the same path, so the caller must hold
     /// the lock from [`secrets::lock`].
     fn new(home: &Home) -> Result<Self, CliError> {
+        // "Image" is another word for a backup archive. `docs/internals/storage.md` lists this file name.
         let path = home.path().join("image.new");
 
         // Remove any file that a killed command has left behind.

@@ -246,7 +246,8 @@ impl Installer {
             return Ok(Outcome::Installed);
         }
 
-        // A foreign file that already has the right content serves its purpose, and remains foreign.
+        // The file belongs to other software. If it already has the right content, it counts as installed,
+        // but isn't recorded as Strongroom's.
         if Content::read(path) == Some(content) {
             return Ok(Outcome::Installed);
         }

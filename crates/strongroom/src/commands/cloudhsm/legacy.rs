@@ -48,7 +48,8 @@ pub(super) fn adopt_replaced_copies(journal: &mut Journal) {
     for copy in COPIES.map(own_path) {
         if journal.has_entry(&copy) && !journal.owns(&copy) && is_strongroom_file(&copy) {
             journal.adopt(&copy);
-            // The links to the copy lost their ownership together with the copy, and now regain it.
+            // A link belongs to Strongroom only if its target does. Now that the file is Strongroom's again,
+            // so are the links to it.
             journal.refresh_ownership();
         }
     }

@@ -46,7 +46,7 @@ pub(super) fn uninstall() -> Result<Removal, CliError> {
 /// still match the journal, so they would otherwise be removed.
 fn disown_shared_paths(journal: &mut Journal) {
     for tool in TOOLS_WITH_CONFIG_FILE {
-        // If the tool isn't Strongroom's, its configuration file now belongs to the package as well.
+        // If the tool isn't Strongroom's, an AWS package has installed it, and needs its configuration file.
         let program = aws_path("bin").join(tool.name);
         if program.exists() && !journal.owns(&program) {
             journal.disown(Path::new(tool.default_file));

@@ -133,8 +133,8 @@ fn describe_result(settings: &Settings, target: &Target, document: &Document, co
         data["missing"] = missing.into();
     }
 
-    // The remaining advice is omitted for AWS's tools, because each of them configures one particular
-    // library.
+    // The advice below is about which libraries and commands the settings affect. It's omitted when the
+    // program runs as one of AWS's configure tools, each of which configures one particular library.
     if Tool::invoked().is_some() {
         return text.with_json(data);
     }

@@ -140,7 +140,8 @@ impl Host for ClusterHost {
             descriptions.push(description);
         }
 
-        // As in `create_cluster`, the environment describes the first token.
+        // A seed file can have several tokens. As in `create_cluster`, the environment variables refer to the
+        // first one.
         self.environment(home, directory, &descriptions[0])
     }
 

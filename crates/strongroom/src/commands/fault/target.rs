@@ -73,15 +73,15 @@ pub(super) fn send<T: FromResponse>(
     };
 
     match call(&home, request.clone().for_cluster(cluster.clone())) {
-        // No daemon runs in the home directory. The listener is tried only if the configuration places the
-        // cluster elsewhere.
+        // No daemon runs in the home directory. The listener for remote faults is tried only if the client
+        // configuration has no node in that directory, which means that the cluster runs elsewhere.
         Err(error @ ControlError::NotRunning { .. }) => match client_config(selection) {
             Ok(config) if !has_node_in(&config, &selection.home.path()) => {
                 send_to_listener(config, request, rejection_code)
             }
             _ => Err(error.into()),
         },
-        // The daemon runs as another user.
+        // The daemon runs as another user and denies access, so the listener for remote faults is tried.
         Err(error @ ControlError::Denied { .. }) => {
             let config = client_config(selection).map_err(|_| error)?;
             send_to_listener(config, request, rejection_code)

@@ -155,8 +155,8 @@ fn select(all_tokens: Tokens, names: &[String], directory: &Path) -> Result<Vec<
     let Tokens { mut tokens, mut unreadable } = all_tokens;
     let missing = names.iter().find(|name| !tokens.iter().any(|token| has_name(token, name)));
 
-    // An unreadable token fails the import only if all tokens are selected, or if it could be the missing
-    // one.
+    // An unreadable token fails the import only if the user may have selected it: either all tokens are
+    // selected, or one of `names` matches no readable token.
     if (names.is_empty() || missing.is_some())
         && let Some(error) = unreadable.pop()
     {

@@ -90,8 +90,9 @@ impl Target {
             objects::mark_trusted(&self.session, &mut imported)?;
         }
 
-        // The report is saved before the marker is deleted. After an interruption, the next import therefore
-        // finds at least one of the two, and recognizes the cluster as the result of an import.
+        // The marker is the object that flags an unfinished import. The report is saved before the marker is
+        // deleted, so that after an interruption the next import finds at least one of the two, and
+        // recognizes the cluster as the result of an import.
         let report = self.report(source, &imported);
         journal.record_report(source, self.token_serial()?, report.clone())?;
         self.execute(&Request::Destroy { handle: marker.handle })?;
@@ -161,7 +162,7 @@ pub(super) fn check_existing(
         return Ok(None);
     }
 
-    // A finished token is skipped only if it was imported with the same PINs.
+    // A token that has already been imported is skipped only if that import used the same PINs.
     let secrets = Secrets::load(home)?;
     if let Some(saved) = secrets.get(name)
         && saved.crypto_users.contains(&crypto_user(source))
@@ -187,8 +188,9 @@ fn is_unfinished(
         return Ok(false);
     }
 
-    // An import that was interrupted before it created the marker leaves an empty cluster. Such a cluster is
-    // recognized by being uninitialized, or by having the token's PIN as its only saved user password.
+    // An import that was interrupted before it created its first object leaves an empty cluster. Such a
+    // cluster is recognized by being uninitialized, or by having the token's PIN as its only saved user
+    // password.
     if cluster.objects == 0 {
         let secrets = Secrets::load(home)?;
         let users = secrets.get(&cluster.name).map(|saved| saved.crypto_users.as_slice()).unwrap_or_default();

@@ -111,7 +111,8 @@ fn public_key_info(session: &Session, key: &ObjectInfo) -> Result<Vec<u8>, CliEr
         return Err(CliError::new(ErrorCode::Key, message));
     }
 
-    // With the `cloudhsm` profile, keys have no `CKA_PUBLIC_KEY_INFO`, so it's built from other attributes.
+    // With the `cloudhsm` profile, keys have no `CKA_PUBLIC_KEY_INFO`. If it's missing, the value is built
+    // from other attributes.
     let [info] = read_byte_attributes(session, key, [A::PUBLIC_KEY_INFO])?;
     if info.is_empty() {
         return build_public_key_info(session, key);

@@ -60,7 +60,8 @@ pub(super) fn run(
 
     let session = sessions.login(access, Role::CryptoUser)?;
 
-    // With this quirk, `--verbose` has no effect for an officer, as in cloudhsm-cli.
+    // If the cluster imitates cloudhsm-cli with the setting `Quirk::BriefAdminList`, `--verbose` has no
+    // effect for an officer.
     let is_admin = session.require_login()?.role == Role::Admin;
     let is_brief_only = verbose && is_admin && session.has_cli_quirk(Quirk::BriefAdminList)?;
     let verbose = verbose && !is_brief_only;

@@ -78,7 +78,8 @@ fn unwrap_key(
                 id::set_on_unwrapped(&session, &template, &key)?;
                 return report_new_key(Creation::Unwrapped, &session, &key, &arguments.new_key.attributes);
             }
-            // The first decoding is the most likely one, so its error is reported if all decodings fail.
+            // A file with a wrapped key may be base64 or raw bytes, so each possible decoding is tried. The
+            // first is the most likely one, so its error is reported if all fail.
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }

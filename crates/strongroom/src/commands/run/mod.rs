@@ -198,7 +198,8 @@ impl TemporaryCluster {
 
     /// Runs the user's command, prints the summary, and returns the exit code for `run`.
     fn run_command(mut self, program: &OsString, arguments: &[OsString]) -> u8 {
-        // Faults that can't fire are reported first, so that the user needn't wait for the command.
+        // Faults that can't fire are reported before the command starts, so that the user needn't wait for
+        // its end to learn of a mistake in the plan.
         for problem in summary::plan_problems(&self.home(), self.cluster_name()) {
             print_message(&format!("warning: {problem}"));
         }

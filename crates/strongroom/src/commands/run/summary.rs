@@ -71,7 +71,8 @@ impl Summary {
                 lines.extend(unused_warnings(&status, &kit_clusters).iter().map(ToString::to_string));
             } else if scope.has_failed && !has_fired_in_token(run_directory) {
                 // The command has failed while using only SoftHSM tokens, perhaps because it sent them the
-                // cluster's PIN. That is suggested only if no fault has fired, which is a likelier cause.
+                // cluster's PIN. If an injected fault has fired, that fault is the likelier cause, and this
+                // warning is omitted.
                 lines.push(WRONG_PIN_WARNING.to_owned());
             }
         }
@@ -98,7 +99,8 @@ impl Summary {
 
 /// Resets the daemon's record of whether a client has used it, so that the run's own setup doesn't count.
 pub(super) fn reset_usage(home: &Home) -> Result<(), CliError> {
-    // The daemon clears its flag whenever the flag is queried, so query it and discard the result.
+    // `IsUsed` reports whether a client has used the daemon since the previous `IsUsed` request. So sending
+    // the request resets that record, and the response isn't needed.
     call::<bool>(home, ControlRequest::IsUsed)?;
     Ok(())
 }

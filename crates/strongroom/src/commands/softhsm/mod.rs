@@ -158,7 +158,8 @@ fn status(library: &SoftHsmLibrary) -> Result<Output, CliError> {
     let switches = switch::find(library.path.as_deref())?;
 
     let mut text = Text::new();
-    // For each switch, the program that its module runs to start daemons, or `None` unless the switch is on.
+    // One entry for each path of SoftHSM's library: the program that Strongroom's module at that path runs to
+    // start daemons, or `None` if the module isn't switched on there.
     let mut commands = Vec::new();
     let mut problems = Vec::new();
     for switch in &switches {
@@ -173,13 +174,13 @@ fn status(library: &SoftHsmLibrary) -> Result<Output, CliError> {
         if state != State::Off {
             problems.extend(installation_problem(switch, command.as_deref()));
         } else if commands.iter().any(Option::is_some) {
-            // This switch is off although an earlier one is on.
+            // Strongroom has replaced SoftHSM's library at an earlier path, but not at this one.
             problems.push(format!("SoftHSM still answers at {path}"));
         }
         commands.push(command.as_deref().map(lossy));
     }
 
-    // The same command corrects all problems, so only the first is reported.
+    // Running `strongroom softhsm on` again corrects all problems, so only the first is reported.
     let first = &switches[0];
     let is_strict = first.twin().is_some();
     let fix = suggested_command(if is_strict { "on --strict" } else { "on" }, library);

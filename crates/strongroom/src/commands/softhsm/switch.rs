@@ -275,8 +275,8 @@ fn write_journal_and_divert(switch: &Switch, created_directory_count: usize) -> 
     if is_managed_by_dpkg(switch)
         && let Err(error) = dpkg::add_diversion(switch)
     {
-        // The cause may be an existing diversion that isn't Strongroom's. Delete the journal if it was just
-        // created, so that `off` doesn't try to remove that diversion.
+        // dpkg may have failed because other software has already diverted (renamed) the library. Delete the
+        // journal if it was just created, so that `softhsm off` doesn't try to remove that diversion.
         if is_new {
             journal.delete(switch)?;
         }

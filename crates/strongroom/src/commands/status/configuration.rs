@@ -34,8 +34,8 @@ impl Configuration {
             warnings.extend(lookup::mismatch_warning(&home_config, None));
         }
 
-        // A running daemon checks the `client.toml` in its home directory itself, so that file is parsed here
-        // only if the daemon is stopped.
+        // The applications' configuration is parsed here unless it's the home directory's `client.toml`. A
+        // running daemon checks that file itself, so it's parsed below only if the daemon is stopped.
         let mut errors = Vec::new();
         if let Some(choice) = &applications
             && absolute(&choice.path).is_ok_and(|file| file != home_config)

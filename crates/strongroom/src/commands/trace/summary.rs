@@ -227,7 +227,8 @@ impl Summary {
             // Many programs query each mechanism in the token's list. If this process has fetched the list,
             // the query is harmless: CloudHSM's list wouldn't contain the mechanism in the first place.
             Some(Function::C_GetMechanismInfo) => self.mechanism_listers.contains(&line.process),
-            // Despite this error, `C_GetAttributeValue` returns all the attributes that the object does have.
+            // Even when it reports an invalid attribute type, `C_GetAttributeValue` returns all the
+            // attributes that the object does have.
             Some(Function::C_GetAttributeValue) => {
                 line.cloudhsm.as_deref() == Some("CKR_ATTRIBUTE_TYPE_INVALID")
             }

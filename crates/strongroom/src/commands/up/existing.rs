@@ -100,7 +100,8 @@ fn check_profile(options: &NewCluster, home: &Home, cluster: &ClusterStatus) -> 
         return Err(conflict_error(name, &format!("its profile is {}, not {profile}", cluster.profile)));
     }
 
-    // Applying the options to the cluster's current settings must change nothing.
+    // An existing cluster is reused only if it matches the options, so that applying them to its current
+    // settings would change nothing.
     if options.cloudhsm_options(cluster.cloudhsm_options) != cluster.cloudhsm_options {
         return Err(conflict_error(name, "its HSM type, mode or quirks differ"));
     }

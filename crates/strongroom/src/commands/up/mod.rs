@@ -59,8 +59,8 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliE
     let description = start(arguments, &seed, kms_seed.as_ref(), &home, &module)?;
     let mut description = redact_hidden_pins(&home, description)?;
 
-    // If a test under `run` or `explore` has started this command, tell the outer command which options
-    // apply.
+    // If a test under `run` or `explore` has started this command, report the cluster's options to that outer
+    // command, which warns about any of its own options that this cluster doesn't use.
     let client_options = [];
     ClusterOptions::new(seed.first(), &client_options).report_to_outer_run(&home);
 

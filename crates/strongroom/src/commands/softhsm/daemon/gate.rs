@@ -56,8 +56,8 @@ pub(super) fn listen(socket: &Path, daemon: Arc<Daemon>) -> io::Result<Listening
 /// Performs one handshake. A daemon that is shutting down closes the connection without a response, and the
 /// client then starts a new daemon.
 fn handshake(stream: &mut Stream, uid: u32, daemon: &Daemon) -> io::Result<()> {
-    // Check the token's files before sending a proof. If they were replaced, the proof could be based on the
-    // old key, and the client would treat this daemon as an impostor.
+    // The greeting proves to the client that this daemon knows the token's secret. If the token's files were
+    // replaced, that secret could be outdated, and the client would treat this daemon as an impostor.
     if daemon.shut_down_if_outdated() {
         return Ok(());
     }

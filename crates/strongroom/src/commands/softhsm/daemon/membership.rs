@@ -66,8 +66,9 @@ impl Membership {
         let write_result = directory.write_report(&report);
         self.last_joined = Some(run.directory.clone());
         if needs_ownership {
-            // The `--setup` command of `explore` gets no bookmark. Its run directory outlives the command, so
-            // later daemons would mistake the setup for a run that is still in progress.
+            // A bookmark makes the token's next daemon join the same run. The `--setup` command of `explore`
+            // gets none: its run directory outlives the command, so later daemons would mistake the setup for
+            // a run that is still in progress.
             let is_explore_setup = options.belongs_to_explore && run.exploration.is_none();
             if !is_explore_setup {
                 bookmark::write(token, run);

@@ -79,14 +79,15 @@ pub(crate) fn serve(token: &Path, home: &Home) -> Result<Output, CliError> {
 
     let token = TokenDirectory::new(token);
     let result = Claim::acquire(&token, home.path()).and_then(|claim| {
-        // Without a claim, another daemon is already serving the token, which counts as success.
+        // `None` means that another daemon is already serving the token, which counts as success.
         let Some(claim) = claim else { return Ok(()) };
         let result = run(&claim, token, home);
         claim.clean_up();
         result
     });
 
-    // If `run` has already sent `READY`, this line is discarded.
+    // The module that started this process reads only one status line. If `run` has already sent `READY`,
+    // this second line is discarded.
     on_demand::report(result.as_ref().map_or_else(CliError::message, |()| READY));
     homes::remove_abandoned();
     Ok(Output::Exit(result.is_err().into()))

@@ -59,7 +59,7 @@ impl State {
             let Some(cluster) = self.cluster_of(properties) else { continue };
 
             for (index, material) in properties.materials.iter().enumerate() {
-                let was_deleted = material.import.as_ref().is_some_and(|import| !import.is_there);
+                let was_deleted = material.import.as_ref().is_some_and(|import| !import.is_in_cluster);
                 if was_deleted {
                     continue;
                 }

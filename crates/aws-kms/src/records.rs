@@ -52,7 +52,8 @@ pub(crate) struct KeyRecord {
     pub(crate) tags: BTreeMap<String, String>,
     pub(crate) deletion: Option<Deletion>,
     /// The key's latest transient state, and the time at which that state ends.
-    pub(crate) passing: Option<(TransientState, Timestamp)>,
+    #[serde(rename = "passing")]
+    pub(crate) transient_state: Option<(TransientState, Timestamp)>,
 }
 
 impl KeyRecord {
@@ -66,7 +67,7 @@ impl KeyRecord {
             is_enabled: true,
             tags: BTreeMap::new(),
             deletion: None,
-            passing: None,
+            transient_state: None,
         }
     }
 
@@ -198,7 +199,7 @@ impl Material {
     /// expired.
     pub(crate) fn is_present(&self, now: Timestamp) -> bool {
         let Some(import) = &self.import else { return true };
-        import.is_there && import.valid_to.is_none_or(|valid_to| now < valid_to)
+        import.is_in_cluster && import.valid_to.is_none_or(|valid_to| now < valid_to)
     }
 }
 
@@ -207,7 +208,8 @@ impl Material {
 pub(crate) struct Import {
     /// Whether the cluster has the material. It's `false` after the material was deleted, whether by a caller
     /// or because it had expired.
-    pub(crate) is_there: bool,
+    #[serde(rename = "is_there")]
+    pub(crate) is_in_cluster: bool,
     /// When the material expires. It's `None` if the material never does.
     pub(crate) valid_to: Option<Timestamp>,
     pub(crate) description: String,

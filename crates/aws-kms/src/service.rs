@@ -270,9 +270,8 @@ impl Kms {
         self.check_region(&call.caller.region)?;
         let mut response = dispatch(self, call.operation, call)?;
 
-        // A dry run performs the whole operation, because only that finds every error, and then discards the
-        // response. Operations that change records must not get this far, so they end a dry run themselves,
-        // before they commit.
+        // A dry run performs the whole operation, to find every error, and its response is discarded here. An
+        // operation that changes records ends a dry run itself before it commits, and never gets here.
         if call.input["DryRun"] == true {
             wipe(&mut response);
             return Err(errors::dry_run());

@@ -63,6 +63,7 @@ pub(crate) struct RegionalKey {
 /// A write or a deletion of one record.
 pub(crate) enum Entry {
     Properties(SharedProperties),
+    /// Deletes the shared properties of the key with this key ID.
     DeleteProperties(String),
     Key(Box<KeyRecord>),
     DeleteKey(KeyPlace),
@@ -72,8 +73,10 @@ pub(crate) enum Entry {
     /// Deletes the grant with this grant ID.
     DeleteGrant(KeyPlace, String),
     WrappingKey(WrappingKey),
+    /// Deletes the wrapping key with this ID.
     DeleteWrappingKey(String),
     Store(Box<KeyStore>),
+    /// Deletes the custom key store with this ID.
     DeleteStore(String),
 }
 
@@ -231,7 +234,7 @@ impl RecordSet for State {
     type Error = RecordsError;
 
     fn emptied(&self) -> Self {
-        // The new state is about to be reloaded from the store, where any key store may have changed.
+        // The records are about to be reloaded from storage, and any custom key store may have changed.
         Self { stores_changed: AtomicBool::new(true), ..Self::default() }
     }
 
@@ -370,7 +373,7 @@ fn alias_path(place: &AliasPlace) -> String {
 /// Replaces a record's name with its SHA-256 digest if the name doesn't fit into a key of the store. An alias
 /// name alone can have 256 characters, which is the store's limit for the whole key.
 fn hash_if_too_long(name: String) -> String {
-    // The comparison is strict because the kind of record takes up one more byte.
+    // Use `<` rather than `<=`, because the store's key is the name plus one byte for the record's kind.
     if name.len() < MAX_KEY { name } else { hex(&Sha256::digest(&name)) }
 }
 

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use strongroom_aws::{DAY, Exception, Timestamp, lasts};
+use strongroom_aws::{DAY, Exception, Timestamp, is_period_running};
 use strongroom_store::Revision;
 
 use crate::Kms;
@@ -114,14 +114,14 @@ impl Kms {
         for (place, key) in &state.keys {
             tasks.extend(deletion_task(&state, &key.record, &mut next_scan, now));
             // Scan again when a transient key state ends, because it may have delayed a rotation.
-            if let Some((_, end)) = key.record.passing {
+            if let Some((_, end)) = key.record.transient_state {
                 next_scan.schedule(end, now);
             }
 
             let Some(properties) = state.properties_by_id.get(&place.id) else { continue };
-            // A rotation that is too far away was scheduled while the clock was ahead, and must be corrected.
-            // The exception is a system time before the key's creation: then the clock is wrong, not the
-            // schedule.
+            // If the next rotation is more than one rotation period away, it was scheduled while the clock
+            // was ahead, so reschedule it. Don't if the system time precedes the key's creation, because then
+            // it's the clock that is wrong now.
             if key.record.created <= system_time
                 && properties
                     .rotation
@@ -302,7 +302,7 @@ fn first_expired_material<'a>(
 ) -> Option<&'a Material> {
     for material in &properties.materials {
         if let Some(import) = &material.import
-            && import.is_there
+            && import.is_in_cluster
             && let Some(valid_to) = import.valid_to
         {
             if valid_to <= now {
@@ -317,5 +317,5 @@ fn first_expired_material<'a>(
 /// Returns whether the next rotation is more than one rotation period away, which means that it was scheduled
 /// while the clock was ahead.
 fn is_too_far_ahead(rotation: &Rotation, now: Timestamp) -> bool {
-    now < rotation.next && !lasts(i64::from(rotation.days) * DAY, rotation.next, now)
+    now < rotation.next && !is_period_running(i64::from(rotation.days) * DAY, rotation.next, now)
 }

@@ -153,8 +153,10 @@ impl Prefixes {
         self.0.is_empty()
     }
 
-    /// Returns whether `key` starts with one of the prefixes. Since no prefix starts with another, the only
-    /// candidate is the last prefix that doesn't sort after the key.
+    /// Returns whether `key` starts with one of the prefixes.
+    ///
+    /// `index_subtrees` sorts the prefixes, and drops any that starts with another. The only candidate is
+    /// therefore the last prefix that doesn't sort after the key.
     fn covers(&self, key: &[u8]) -> bool {
         let end = self.0.partition_point(|prefix| prefix.as_slice() <= key);
         self.0[..end].last().is_some_and(|prefix| key.starts_with(prefix))

@@ -222,8 +222,8 @@ fn check_inherited_limits(links: &[Link], level: usize) -> Result<()> {
     let member = member_at(level);
     let ancestors = &links[level + 1..];
 
-    // Each certificate needs one of the levels that its ancestors leave. The CA's own certificate also needs
-    // the levels that its path length claims, as it would if it were issued here.
+    // The ancestors' path lengths limit how many levels of CAs may follow, and this certificate uses one. The
+    // imported certificate (level 0) must also leave room for its own path length.
     let claimed = if level == 0 { certificate.path_length().unwrap_or(0) } else { 0 };
     if let Some((remaining, limiting)) = remaining_levels(ancestors)
         && remaining <= i128::from(claimed)

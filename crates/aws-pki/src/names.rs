@@ -187,7 +187,8 @@ fn is_corrupt_string(value: &Any) -> bool {
 fn canonical_attribute(attribute: &AttributeTypeAndValue) -> [Vec<u8>; 2] {
     let value = match decode_string(&attribute.value) {
         Some(text) => text.to_lowercase().split_whitespace().collect::<Vec<_>>().join(" ").into_bytes(),
-        // Prefix any other value with 0xff, which never occurs in UTF-8, so that it can't equal a string.
+        // The value isn't a string. Prefix its DER with 0xff, which never occurs in UTF-8, so that it can't
+        // equal a string.
         None => [vec![0xff], attribute.value.to_der().unwrap_or_default()].concat(),
     };
     [attribute.oid.0.to_vec(), value]

@@ -189,8 +189,8 @@ impl PrivateCa {
             let ca = self.find_authority_in(state, call, StatusRule::ALWAYS)?;
             let lookup = find_by_serial(state, call, &ca, &input.certificate_serial);
 
-            // This error is checked before the CA's status, because Terraform looks for its message even when
-            // it destroys a root CA that never became active.
+            // Reject a self-signed certificate before checking the CA's status. Terraform looks for this
+            // message even when it destroys a root CA that never became active.
             let is_self_signed = lookup.as_ref().is_ok_and(|certificate| certificate.import.is_none());
             if is_self_signed {
                 return Err(errors::invalid_request(
@@ -198,8 +198,8 @@ impl PrivateCa {
                 ));
             }
 
-            // The order of these checks determines which error is reported. A CA that can't have issued
-            // anything reports its status, but an expired or pending CA first reports an unknown certificate.
+            // The status is checked twice, to get this order of errors: a CA that can't have issued anything,
+            // then an unknown certificate, then a CA that has expired or awaits its own certificate.
             StatusRule::WITH_ISSUED.check(ca.status)?;
             let mut certificate = lookup?;
             StatusRule::IN_USE.check(ca.status)?;

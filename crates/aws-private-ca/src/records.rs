@@ -200,8 +200,8 @@ impl CertificateRecord {
 
 /// Returns whether an idempotency token that was first used at `first_use` is still valid.
 pub(crate) fn is_token_valid(first_use: Timestamp, now: Timestamp) -> bool {
-    // The window also extends into the past. A concurrent request may have committed first, although it read
-    // the clock later than this request did.
+    // `now` can precede `first_use`: a concurrent request with the same token may have read the clock later
+    // than this one, but committed first. The range therefore extends in both directions.
     (first_use.plus_seconds(-TOKEN_LIFETIME_SECONDS)..first_use.plus_seconds(TOKEN_LIFETIME_SECONDS))
         .contains(&now)
 }

@@ -108,7 +108,8 @@ impl PrivateCa {
                 record.permission = Some(Permission { created: call.now, actions: input.actions.clone() });
                 return Ok(());
             };
-            // Creating the same permission again succeeds, and changes nothing.
+            // A permission exists already. Requesting the same actions again succeeds, but other actions are
+            // an error.
             if BTreeSet::from_iter(&existing.actions) != BTreeSet::from_iter(&input.actions) {
                 return Err(errors::permission_exists(format!(
                     "{ACM} has a permission with other Actions: call DeletePermission first."

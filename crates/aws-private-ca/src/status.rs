@@ -102,8 +102,8 @@ impl StatusRule {
         }
 
         let message = format!("The certificate authority is in the {status} state. {}", self.message);
-        // Only `RESTORE` allows `Deleted` and can still fail. Its error omits the hint, which for a restore
-        // would amount to advice on deleting the CA.
+        // A failing rule that allows `Deleted` is `RESTORE`, applied to a CA that isn't deleted. Omit the
+        // hint, because advice on leaving the current status would be advice on deleting the CA.
         if self.allows(Deleted) {
             return Err(errors::invalid_state(message));
         }

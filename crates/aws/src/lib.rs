@@ -47,4 +47,4 @@ pub use service::hosted::{HostedService, KeyMaterial, KeyStoreLogin, MaterialVer
 pub use service::unavailable::UnavailableService;
 pub use service::worker::{ServiceProblem, Worker};
 pub use service::{Api, Operation, Service, paging, stored, tags};
-pub use time::{Clock, DAY, SystemClock, Timestamp, lasts, wire};
+pub use time::{Clock, DAY, SystemClock, Timestamp, is_period_running, wire};

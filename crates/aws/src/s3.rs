@@ -44,7 +44,7 @@ impl Object<'_> {
     /// Returns the response that delivers the object. For `GET` and `HEAD`, the preconditions and the `Range`
     /// header are evaluated (RFC 9110 section 13.2.2). The HTTP server omits the body for `HEAD`.
     pub fn respond(&self, request: &HttpRequest<'_>) -> HttpResponse {
-        // Other methods are evaluated against an empty header map, so that they ignore all conditions.
+        // Conditional headers such as `If-Match` apply only to GET and HEAD. Other methods get an empty map.
         let no_headers = HeaderMap::new();
         let conditions = if matches!(request.method, "GET" | "HEAD") { request.headers } else { &no_headers };
         if self.fails_precondition(conditions) {

@@ -158,7 +158,7 @@ impl ResourceManager {
         };
 
         match archive.delete_at {
-            // The confirmed time doesn't follow a sudden clock jump, so a wrong clock can't delete a backup.
+            // `confirmed` is a time that ignores a sudden clock jump, so a wrong clock can't delete a backup.
             Some(delete_at) if self.clock.confirmed() >= from_unix_seconds(delete_at) => BackupState::Deleted,
             Some(_) => BackupState::PendingDeletion,
             None if !self.is_transition_over(self.transition_end(started), now) => {
@@ -171,8 +171,8 @@ impl ResourceManager {
     /// Deletes an archive without the seven-day window, after the operation that created it has failed. If
     /// the deletion fails too, the failure is only logged. A later sweep can still delete a seed.
     pub(super) fn discard_archive(&self, id: &str, now: Timestamp) {
-        // `backup_state` compares the deletion time with the confirmed time, which can lag behind `now`. The
-        // earlier of the two makes the deletion take effect at once.
+        // A backup counts as deleted once `clock.confirmed()` reaches its deletion time. That clock can lag
+        // behind `now`, so use the earlier of the two to make the deletion take effect at once.
         if let Err(error) = self.plane.delete_archive(id, to_unix_seconds(now.min(self.clock.confirmed()))) {
             tracing::warn!("the unneeded image {id} can't be deleted, retrying: {error}");
         }

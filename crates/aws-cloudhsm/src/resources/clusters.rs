@@ -57,7 +57,7 @@ impl ResourceManager {
                     continue;
                 }
 
-                // The state filter applies to the view, because `DEGRADED` is never stored in a record.
+                // Filter by the state in the response, not in the record, because `DEGRADED` is never stored.
                 let cluster = self.cluster_view(record);
                 if passes_filter(&input.filters.states, Some(&cluster.state)) {
                     clusters.push((Position { created: record.created, id: record.id.to_string() }, cluster));
@@ -96,8 +96,9 @@ impl ResourceManager {
                 state_message: record.state_message().map(str::to_owned),
             };
 
-            // If saving fails, `next_transition` later finds the installed certificate and updates the
-            // record. `has_lost` means that another machine committed first, so the closure will be retried.
+            // `has_lost` means that another machine committed first, so this closure will be retried. After
+            // any other failure to save, `next_transition` finds the installed certificate and updates the
+            // record.
             let saved = save_cluster(resources, record);
             if resources.has_lost() {
                 installed = Some(output.clone());

@@ -44,8 +44,8 @@ impl ResourceManager {
         let id: ClusterId = random_id("cluster")?;
         let plan = self.with_records(caller, |resources, now| {
             let plan = self.plan_cluster(resources, now, caller, &input, &id)?;
-            // The periodic sweep deletes seeds whose cluster has no record. This entry protects the seed
-            // until the record is saved.
+            // A cluster from a backup gets a copy of that backup, its seed. The periodic sweep deletes seeds
+            // whose cluster has no record, so protect this one until the record is saved.
             self.progress.lock().seeding.insert(id.as_str().to_owned());
             Ok(plan)
         })?;
@@ -58,8 +58,8 @@ impl ResourceManager {
         self.progress.lock().seeding.remove(id.as_str());
 
         if created.is_ok() {
-            // The API applies the new cluster's retention policy, so the data plane must not expire its
-            // backups.
+            // This API expires the new cluster's backups by its retention policy. Tell the data plane, which
+            // stores the backups, not to expire them itself.
             self.plane.manage_retention(&[id.as_str().to_owned()]);
         } else if let Ok(Some(seed)) = seed {
             self.discard_archive(&seed.archive.id, self.clock.now());

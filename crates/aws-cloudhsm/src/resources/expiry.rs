@@ -64,8 +64,8 @@ impl ResourceManager {
 
         let mut expired = Vec::new();
         for archive in archives.iter().map(Arc::as_ref).filter(|archive| archive.delete_at.is_none()) {
-            // An archive with an origin is a copy. Retention doesn't apply to copies, but an obsolete seed is
-            // deleted at once.
+            // An archive with an origin is a copy, and retention doesn't apply to copies. But a seed, the
+            // copy from which a new cluster starts, is deleted as soon as it's obsolete.
             if let Some(origin) = &archive.origin {
                 if self.is_obsolete_seed(resources, archives, archive, origin, now) {
                     expired.push((archive, now));
@@ -89,8 +89,8 @@ impl ResourceManager {
             return false;
         }
 
-        // A backup of all the daemon's data can also be the newest backup of something other than its
-        // cluster.
+        // A backup of the whole installation also contains other clusters, API records and configuration
+        // files. Keep it while it's the newest backup of any of those.
         let is_still_needed = archive.parts.is_installation && self.plane.is_needed(&archive.id);
         !is_still_needed
     }
@@ -112,16 +112,16 @@ impl ResourceManager {
             return record.state == ClusterState::Deleted;
         }
 
-        // The cluster has no record. Another machine may still be creating it, which this machine's `seeding`
-        // wouldn't show, so keep the seed until the timeout.
+        // The seed's cluster has no record, but another machine may still be creating the cluster. Give that
+        // machine time to save the record.
         let seeding_deadline = from_unix_seconds(origin.copied).plus_seconds(SEEDING_TIMEOUT_SECONDS);
         let has_shared_records = self.own_machine().is_some();
         if has_shared_records && now < seeding_deadline {
             return false;
         }
 
-        // The record may have been lost by restoring older records, and the seed may be the only copy of the
-        // cluster's data. Delete the seed only if its source backup still exists.
+        // A restore of older records may have removed the cluster's record, leaving this copy as the only one
+        // of its data. Delete the copy only if the backup from which it was made still exists.
         archives.iter().any(|archive| Some(&archive.id) == copy.source.as_ref() && is_usable(archive))
     }
 }

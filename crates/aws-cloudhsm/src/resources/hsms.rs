@@ -116,8 +116,8 @@ impl ResourceManager {
         };
 
         let mut view = hsm_view(&record, &hsm, None);
-        // With this quirk, the response omits the network interface as AWS's does, unless the caller chose
-        // the address.
+        // The compatibility setting `LateHsmAddress` imitates AWS, whose response has no network interface
+        // yet. It doesn't apply if the caller chose the address.
         if record.has_quirk(Quirk::LateHsmAddress) && requested.is_none() {
             view = Hsm { eni_id: None, eni_ip: None, ..view };
         }
@@ -200,7 +200,7 @@ fn check_can_delete(
         return Err(errors::invalid(format!("{} is already being deleted", hsm.id)));
     }
 
-    // A message means that creating the HSM's node has failed. Such an HSM can be deleted between two
+    // `hsm.message` is set if creating the HSM's node has failed. Such an HSM can be deleted between two
     // attempts, which ends the retries.
     let awaits_retry = hsm.message.is_some() && working_on != Some(hsm.id.as_str());
     if hsm.state == HsmState::CreateInProgress && hsm.node.is_none() && !awaits_retry {

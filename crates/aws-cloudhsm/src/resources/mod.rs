@@ -36,7 +36,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use strongroom_aws::{CallCounts, Caller, Exception, HostedService, ServiceProblem, Worker, lasts};
+use strongroom_aws::{
+    CallCounts, Caller, Exception, HostedService, ServiceProblem, Worker, is_period_running,
+};
 use strongroom_store::{Export, Records, RecordsError, Store};
 
 use crate::errors;
@@ -200,7 +202,7 @@ impl ResourceManager {
 
     /// Returns whether a transitional state that is scheduled to end at `end` is over.
     fn is_transition_over(&self, end: Timestamp, now: Timestamp) -> bool {
-        !lasts(self.config.transition_delay_seconds.into(), end, now)
+        !is_period_running(self.config.transition_delay_seconds.into(), end, now)
     }
 
     /// Returns whether a cluster has at least one node.
@@ -209,8 +211,8 @@ impl ResourceManager {
             return cluster.hsms.iter().any(|hsm| hsm.node.is_some());
         }
 
-        // While an HSM is being created or deleted, its record can be outdated, so query the data plane. An
-        // unavailable cluster has nodes too, although `nodes` can't list them.
+        // While an HSM is being created or deleted, its record can be outdated, so ask the data plane.
+        // `nodes` returns `None` for an unavailable cluster, although such a cluster has nodes.
         let id = cluster.id.as_str();
         self.plane.nodes(id).is_some() || self.plane.is_unavailable(id)
     }

@@ -1,7 +1,7 @@
 //! The state transitions of clusters and HSMs that happen without an API call. A transitional state such as
 //! `CREATE_IN_PROGRESS` ends after its delay, and a cluster can be initialized from the command line.
 
-use strongroom_aws::{DAY, lasts};
+use strongroom_aws::{DAY, is_period_running};
 
 use super::ResourceManager;
 use super::records::{ClusterRecord, HsmRecord, Kind};
@@ -35,7 +35,7 @@ impl ResourceManager {
 
         let last_sweep = self.progress.lock().last_sweep;
         let is_sweep_due = last_sweep.is_none_or(|last| {
-            !lasts(SWEEP_INTERVAL_SECONDS, last.plus_seconds(SWEEP_INTERVAL_SECONDS), now)
+            !is_period_running(SWEEP_INTERVAL_SECONDS, last.plus_seconds(SWEEP_INTERVAL_SECONDS), now)
         });
         if is_sweep_due {
             self.progress.lock().last_sweep = Some(now);
@@ -47,7 +47,8 @@ impl ResourceManager {
     fn next_transition(&self, record: &ClusterRecord, now: Timestamp) -> Option<ClusterRecord> {
         let mut next = record.clone();
         self.advance_hsms(&mut next.hsms, now);
-        // Drop an expired rollback option. The confirmed time is used so that a wrong clock can't expire it.
+        // The option to roll back a change of the HSM type expires. `confirmed` ignores a sudden clock jump,
+        // so a wrong clock can't end the option early.
         next.rollback = next.rollback.filter(|(_, expires)| self.clock.confirmed() < *expires);
         if next != *record {
             return Some(next);
@@ -132,5 +133,5 @@ impl ResourceManager {
 
 /// Returns whether a deleted cluster can still be listed by its ID.
 pub(super) fn is_recently_deleted(record: &ClusterRecord, now: Timestamp) -> bool {
-    record.until.is_some_and(|until| lasts(DELETED_LISTING_SECONDS, until, now))
+    record.until.is_some_and(|until| is_period_running(DELETED_LISTING_SECONDS, until, now))
 }

@@ -32,8 +32,11 @@ pub(super) type Attempt<'a> = strongroom_store::Attempt<'a, Resources>;
 /// A change to one record: its new value, or its removal.
 pub(super) enum Entry {
     Cluster(Box<ClusterRecord>),
+    /// Removes the record of the cluster with this ID.
     RemoveCluster(String),
+    /// Sets the metadata of the backup with this ID.
     Backup(String, BackupMetadata),
+    /// Removes the metadata of the backup with this ID.
     RemoveBackup(String),
 }
 

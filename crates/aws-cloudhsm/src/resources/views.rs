@@ -71,8 +71,9 @@ impl ResourceManager {
 pub(super) fn hsm_view(cluster: &ClusterRecord, hsm: &HsmRecord, nodes: Option<&[PlacedNode]>) -> Hsm {
     let node = nodes.into_iter().flatten().find(|node| Some(node.node) == hsm.node);
     let (state, message) = match hsm.state {
-        // Another machine has just created the first node, and this machine hasn't opened the cluster yet.
-        // Report the HSM as still being created, because this machine can't return the certificates yet.
+        // Another machine has just created the cluster's first node, and this machine hasn't opened the
+        // cluster yet. Until it has, it can't return the cluster's certificates, so it doesn't report the HSM
+        // as active.
         HsmState::Active if nodes.is_none() && hsm.machine.is_some() => (HsmState::CreateInProgress, None),
         HsmState::Active if !node.is_some_and(|node| node.is_healthy) => (
             HsmState::Degraded,

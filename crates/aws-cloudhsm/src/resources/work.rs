@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strongroom_aws::lasts;
+use strongroom_aws::is_period_running;
 use strongroom_model::{BackupInfo, BackupReason};
 
 use super::data_plane::{DataPlaneError, PlacedNode};
@@ -30,7 +30,7 @@ pub(super) struct Retries(BTreeMap<String, Timestamp>);
 
 impl Retries {
     fn may_try(&self, id: &str, now: Timestamp) -> bool {
-        self.0.get(id).is_none_or(|retry_at| !lasts(RETRY_DELAY, *retry_at, now))
+        self.0.get(id).is_none_or(|retry_at| !is_period_running(RETRY_DELAY, *retry_at, now))
     }
 
     pub(super) fn postpone(&mut self, id: &str, now: Timestamp) {
@@ -194,7 +194,7 @@ impl ResourceManager {
             Ok(Some(placed)) => {
                 hsm.node = Some(placed.node);
                 hsm.address = Some(placed.address);
-                // This machine may have taken over from the failed machine to which the HSM was assigned.
+                // Assign the HSM to this machine, which may have taken over from one that has failed.
                 hsm.machine = self.own_machine();
                 hsm.message = None;
             }
@@ -283,8 +283,8 @@ impl ResourceManager {
             )));
         }
 
-        // Archives are listed oldest first. The seed was copied at the cluster's creation, so it precedes all
-        // backups.
+        // Archives are listed oldest first, so search from the end. The seed, the copy from which the cluster
+        // was created, is the oldest, and is chosen only if no backup remains.
         let newest = archives.into_iter().rfind(|archive| archive.delete_at.is_none());
         newest.map(Arc::unwrap_or_clone).ok_or_else(|| {
             DataPlaneError::Rejected(format!(

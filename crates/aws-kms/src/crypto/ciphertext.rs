@@ -129,7 +129,8 @@ impl Format {
         key_id: &str,
         context: &EncryptionContext,
     ) -> Vec<u8> {
-        // The first byte identifies the format, so that a ciphertext can't be converted to the other one.
+        // This data is authenticated. Starting it with the format makes decryption fail if someone rewrites a
+        // ciphertext in the other format.
         let mut data = match self {
             Self::Compact => vec![1],
             Self::Cms(kind) => vec![2, kind as u8],

@@ -60,7 +60,8 @@ impl Kms {
     ) -> Result<Decryptor, Exception> {
         let DecryptionRequest { action, algorithm, context, .. } = *request;
 
-        // An RSA ciphertext or an ignored ciphertext can't identify its key, so the request must name one.
+        // The request must name the key if the ciphertext can't: an RSA ciphertext doesn't identify its key,
+        // and a dry run with `IGNORE_CIPHERTEXT` doesn't read the ciphertext.
         if algorithm != SYMMETRIC || request.ignores_ciphertext {
             let key_id = request.key_id.ok_or_else(|| {
                 errors::validation("KeyId is missing: only ciphertexts of symmetric keys name their key.")
@@ -137,7 +138,7 @@ impl Kms {
         let key = &decryptor.key;
         let hsm = self.hsm_for(&key.properties)?;
 
-        // Without a parsed ciphertext, the key is an RSA key.
+        // Only the ciphertexts of symmetric keys are parsed, so the `else` branch handles RSA keys.
         let Decryptor { material: Some(material), parsed: Some(parsed), .. } = decryptor else {
             let key_name = key.current_material_name()?.as_class(ObjectClass::PrivateKey);
             return hsm

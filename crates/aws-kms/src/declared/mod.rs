@@ -145,7 +145,8 @@ impl Kms {
             material.rotated_by = Some(RotationType::Automatic);
         }
         if properties.origin == KeyOrigin::External {
-            material.import = Some(Import { is_there: true, valid_to: None, description: String::new() });
+            material.import =
+                Some(Import { is_in_cluster: true, valid_to: None, description: String::new() });
         }
         properties.materials.push(material);
         Ok(())

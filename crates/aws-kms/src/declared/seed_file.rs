@@ -166,8 +166,8 @@ fn read_key(entry: &Node, family: Family, warnings: &mut Warnings) -> Result<See
     let origin = metadata.optional_lenient("Origin", warnings, one_of(&["AWS_KMS", "EXTERNAL"]))?;
     let origin = origin.unwrap_or(KeyOrigin::AwsKms);
 
-    // The unknown member may be a misspelling of the one with the material. Reject the key, because it would
-    // otherwise silently get random material.
+    // The key has no material, but has an unknown member, which may be `material_member` misspelled. Reject
+    // the key, because it would otherwise silently get random material.
     if key.has_unknown && key.get(material_member).is_none() && origin != KeyOrigin::External {
         let problem = format!("the key has an unknown member, and no {material_member}: check the spelling");
         return Err(entry.error(problem));

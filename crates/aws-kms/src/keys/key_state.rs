@@ -4,7 +4,7 @@
 //! The rules follow AWS's actual behavior in one case where the guide differs: `GetPublicKey` works on a
 //! disabled key.
 
-use strongroom_aws::{Exception, Timestamp, choices, lasts};
+use strongroom_aws::{Exception, Timestamp, choices, is_period_running};
 
 use crate::errors;
 use crate::records::{ConnectionState, KeyRecord, SharedProperties, TransientState};
@@ -85,9 +85,10 @@ impl KeyState {
             };
         }
 
-        // `passing` holds the key's latest transient state, which applies only until `end`.
-        if let Some((transient, end)) = record.passing
-            && lasts(transition_seconds, end, now)
+        // The record keeps a transient state after it has ended. The duration is needed besides `end` to
+        // detect an `end` that is too far away, because it was computed while the clock was wrongly ahead.
+        if let Some((transient, end)) = record.transient_state
+            && is_period_running(transition_seconds, end, now)
         {
             return match transient {
                 TransientState::Creating => Self::Creating,

@@ -133,8 +133,8 @@ impl Kms {
             ..KeyRecord::new(place, policy, call.now)
         };
 
-        // Supplied material has a deterministic ID, so a concurrent call could store or delete the same
-        // object.
+        // Material that the caller supplies always gets the same ID. Without the lock, a concurrent call with
+        // the same material could store or delete the same object in the cluster.
         let _import_guard = if custom.material.is_some() { Some(self.import_lock.lock()) } else { None };
         self.commit_new_key(call, &record, properties, custom.material.as_slice())?;
         call.record_key(&record.place);

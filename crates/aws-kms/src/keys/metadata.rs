@@ -97,7 +97,7 @@ fn earliest_expiry(materials: &[Material], now: Timestamp) -> Option<Option<Time
         .filter_map(|material| material.import.as_ref())
         .peekable();
 
-    // Return `None` if there are no such imports.
+    // Return `None` if `imports` is empty.
     imports.peek()?;
     Some(imports.filter_map(|import| import.valid_to).min())
 }
@@ -128,11 +128,11 @@ mod tests {
     #[test]
     fn valid_to_is_earliest_expiry_of_used_material() {
         let at = |seconds| Timestamp::from_millis(0).plus_seconds(seconds);
-        let material = |is_used: bool, is_there, end: Option<i64>| Material {
+        let material = |is_used: bool, is_in_cluster, end: Option<i64>| Material {
             id: String::new(),
             since: is_used.then(|| at(0)),
             rotated_by: None,
-            import: Some(Import { is_there, valid_to: end.map(at), description: String::new() }),
+            import: Some(Import { is_in_cluster, valid_to: end.map(at), description: String::new() }),
         };
         let of_kms = Material { import: None, ..material(true, true, None) };
         let (endless, soon, late) =

@@ -1,8 +1,7 @@
 //! `ReplicateKey` and `UpdatePrimaryRegion`. A multi-region key consists of a primary key and replicas in
 //! other regions, which all have the same key ID and key material.
 //!
-//! A key's *place* ([`KeyPlace`]) is the account, region and ID that identify it. The `passing` field of its
-//! record holds a transient state, `Creating` or `Updating`, and the time at which that state ends.
+//! A key's *place* ([`KeyPlace`]) is the account, region and ID that identify it.
 
 use std::collections::BTreeMap;
 
@@ -66,7 +65,7 @@ impl Kms {
         let record = KeyRecord {
             description: input.description,
             tags: merge_tags(&BTreeMap::new(), &input.tags)?,
-            passing: Some((TransientState::Creating, self.transition_end(call.now))),
+            transient_state: Some((TransientState::Creating, self.transition_end(call.now))),
             ..KeyRecord::new(place, policy, call.now)
         };
         self.change(|state| {
@@ -130,7 +129,7 @@ impl Kms {
                 SharedProperties { primary: Some(region.clone()), ..state.clone_properties(&replica.id)? };
             let mut entries = vec![Entry::Properties(properties)];
             for place in [&replica, primary.place()] {
-                let record = KeyRecord { passing: updating, ..state.clone_record(place)? };
+                let record = KeyRecord { transient_state: updating, ..state.clone_record(place)? };
                 entries.push(Entry::Key(Box::new(record)));
             }
             Ok((entries, json!({})))

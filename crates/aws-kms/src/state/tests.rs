@@ -51,7 +51,7 @@ fn entries() -> Vec<(Entry, Entry)> {
         policy: default_policy(&place),
         tags: BTreeMap::new(),
         deletion: None,
-        passing: None,
+        transient_state: None,
     };
     let grant = Grant {
         id: "grant".to_owned(),

@@ -32,7 +32,8 @@ fn defaults_for(operation: &str, request: &Map<String, Value>) -> Value {
 }
 
 fn create_key_defaults(request: &Map<String, Value>) -> Value {
-    // The event shows the spec under both of its names, whichever the request has used.
+    // `customerMasterKeySpec` is the older name of `keySpec`. A request can use either, and the CloudTrail
+    // event shows both.
     let spec = request.get("keySpec").or_else(|| request.get("customerMasterKeySpec"));
     let spec = spec.cloned().unwrap_or_else(|| SYMMETRIC.into());
 

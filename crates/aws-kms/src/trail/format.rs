@@ -107,7 +107,8 @@ pub(super) fn service_event(key: &KeyPlace, event_name: &str, now: Timestamp) ->
         "eventCategory": "Management",
     });
 
-    // A synchronization is reported as an API call, although it has no caller.
+    // The event for copying a primary key's properties to its replicas has the form of an API call, although
+    // there is no caller.
     if event_name == SYNCHRONIZATION_EVENT {
         event["eventType"] = "AwsApiCall".into();
         event["requestID"] = request_id().into();

@@ -94,7 +94,8 @@ impl<K: Eq + Hash> Cache<K> {
     /// Adds a response, replacing any previous response for `key`, and returns it.
     pub(super) fn insert(&self, key: K, mut response: SignedResponse) -> Arc<SignedResponse> {
         let mut entries = self.0.lock();
-        // Clients that have the previous response can't tell the two apart by date unless this one is newer.
+        // `Last-Modified` has whole seconds. It distinguishes this response from the previous one only if
+        // this one was signed in a later second.
         if let Some(previous) = entries.get(&key)
             && previous.signed_at.whole_seconds() >= response.signed_at.whole_seconds()
         {

@@ -62,7 +62,7 @@ impl PrivateCa {
             return Ok(crl);
         }
 
-        // This lock also ensures that only one request at a time builds a CRL.
+        // Besides guarding the number, this lock ensures that only one request at a time builds a CRL.
         let mut unsaved_number =
             publisher.unsaved_crl_number.try_lock_for(BUILD_LOCK_TIMEOUT).ok_or(PublishError::Unavailable)?;
 
@@ -138,7 +138,7 @@ impl PrivateCa {
         let mut segments = path.rsplit('/');
         let file_name = segments.next()?;
         let directory = segments.next()?;
-        // If the path is that of a known partition, its directory is the CA's ID. Otherwise its file name is.
+        // The CA's ID is the directory in `CA_ID/PARTITION.crl`, but the file name in `CA_ID.crl`.
         let partition = state.issued(directory).partitions.get(file_name);
         let ca_id = if partition.is_some() { directory } else { file_name.strip_suffix(".crl")? };
 
@@ -178,8 +178,9 @@ fn crl_entries(state: &State, crl: &RequestedCrl, trusted_time: Timestamp, now: 
         .revoked
         .iter()
         .filter_map(|serial| issued.certificates.get(serial))
-        // A partition lists its own certificates, and also placeholders. Those stand for certificates whose
-        // records were lost in a restore, so their partition is unknown.
+        // A partitioned CRL lists only the certificates that were assigned to it. A placeholder, which stands
+        // for a certificate whose record was lost in a restore, could belong to any partition, so all of them
+        // list it.
         .filter(|certificate| {
             partition_url.is_none() || certificate.partition == *partition_url || certificate.is_placeholder()
         })

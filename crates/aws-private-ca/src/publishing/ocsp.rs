@@ -92,10 +92,9 @@ impl PrivateCa {
         }
         let certificate = Arc::clone(state.issued(ca_id).certificates.get(&request.serial()?)?);
 
-        // A CA's own certificates are numbered in the order of their import, and can have different subjects.
-        // The request must refer to the one that issued this certificate. A placeholder stands for a
-        // certificate that was lost in a restore. Its issuer is unknown, so all CA certificates up to its
-        // revocation are tried.
+        // Find the CA certificate that issued this certificate. A CA can have had several, with different
+        // subjects, and `import` is the number of the right one. A placeholder stands for a certificate that
+        // was lost in a restore. Its issuer is unknown, so try every CA certificate up to `import`.
         let import = certificate.import?;
         let first_import = if certificate.is_placeholder() { 0 } else { import };
         let issuer_chain = (first_import..=import)

@@ -56,8 +56,8 @@ impl Access {
             Some(header) => Some(Authorization::parse(header)),
             None => Authorization::presigned(&query),
         };
-        // A malformed signature is an error only if it's verified. Without configured credentials, the
-        // request counts as unsigned.
+        // Treat a malformed signature as missing here. If credentials are configured, `verify` rejects it
+        // below.
         let authorization = parsed.as_ref().and_then(|parsed| parsed.as_ref().ok());
         let access_key = authorization.map(|authorization| authorization.access_key);
 

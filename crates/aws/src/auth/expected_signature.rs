@@ -27,8 +27,8 @@ pub(super) fn expected_signature(
     };
     let scope = [authorization.day, authorization.region, authorization.service];
 
-    // S3 lets a client sign a placeholder instead of the body's hash. The daemon serves only downloads from
-    // S3, so it accepts the placeholder only with an empty body. No unsigned byte is ever accepted.
+    // S3 lets a client sign the text `UNSIGNED-PAYLOAD` instead of the body's hash. The daemon's S3 serves
+    // only downloads, so it accepts that text only with an empty body.
     let is_unsigned = canonical_header(request.headers, "x-amz-content-sha256") == UNSIGNED_PAYLOAD;
     if is_unsigned && authorization.service == "s3" && request.body.is_empty() {
         return signed.signature_with_hash(UNSIGNED_PAYLOAD, secret, scope, amz_date);

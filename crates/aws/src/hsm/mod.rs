@@ -137,9 +137,9 @@ impl LazyHsm {
     pub fn get(&self) -> std::result::Result<Arc<Hsm>, ConnectError> {
         let mut current = self.current.lock();
 
-        // Reuse the connection if the epoch is unchanged, and also if there is no epoch, which can mean that
-        // the cluster is lost. `connect` would then create an empty cluster in place of the lost one, which
-        // has to be restored from a backup instead.
+        // Reconnect only if the user's login epoch has changed. If there is no epoch, the cluster may be lost
+        // and need a restore from a backup. Keep the old connection then, because `connect` would create an
+        // empty cluster in its place.
         if let Some((hsm, epoch)) = &*current
             && (self.login_epoch)().is_none_or(|latest| Some(latest) == *epoch)
         {

@@ -38,7 +38,7 @@ fn format_value(value: &Value, indent: &str) -> String {
 
 fn format_object(members: &Map<String, Value>, indent: &str) -> String {
     let mut members: Vec<_> = members.iter().collect();
-    // Names that aren't elements, such as condition operators, have no position. The sort keeps their order.
+    // Names that aren't in `ELEMENT_ORDER`, such as condition operators, keep their relative order.
     members.sort_by_key(|(name, _)| ELEMENT_ORDER.iter().position(|element| element == name));
 
     let inner_indent = format!("{indent}  ");

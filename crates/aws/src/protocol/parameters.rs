@@ -27,6 +27,7 @@ impl Parameters {
         self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
+    /// Returns the parameters as `(name, value)` pairs.
     pub(crate) fn into_pairs(self) -> Vec<(String, String)> {
         self.0
     }
@@ -44,6 +45,7 @@ impl Parameters {
     }
 }
 
+/// Decodes `name=value` into the name and the value. Without `=`, the value is empty.
 fn parse_pair(pair: &[u8]) -> (String, String) {
     match pair.iter().position(|byte| *byte == b'=') {
         Some(equals) => (form_decoded(&pair[..equals]), form_decoded(&pair[equals + 1..])),

@@ -228,8 +228,8 @@ impl AuthorizedCall {
         let mut input = self.input.take().expect("an attempt is carried out once");
         let mut caller = Cow::Borrowed(&self.caller);
         if let Delivery::Unusual(unusual) = delivery {
-            // A short page is produced by requesting a single item. Any other unusual response is passed to
-            // the service, as a form of signature.
+            // A test has asked for a valid but rare response. For a short page, set the page size to 1. Pass
+            // any other choice, such as a signature with a leading zero, on to the service.
             match self.operation.page_size() {
                 Some(member) if matches!(unusual, UnusualAnswer::ShortPage) => input[member] = 1.into(),
                 _ => caller.to_mut().chosen_signature = Some(unusual),

@@ -46,8 +46,8 @@ impl Worker {
     /// round. A round that fails is retried after two seconds.
     pub fn run(&self, mut round: impl FnMut() -> Result<Duration, Exception>) {
         while !self.is_stopped() {
-            // Read the counter before the round, because a flush that is requested during the round must
-            // wait for another one.
+            // `flush` waits for a round that starts after its call. Read the counter now, so that this round
+            // doesn't count for a `flush` that is called while it runs.
             let flushes_requested = self.state.lock().flushes_requested;
             let result = round();
 

@@ -38,10 +38,10 @@ impl Clock for SystemClock {
     }
 }
 
-/// Returns whether a period of `seconds` that ends at `end` is still running.
+/// Returns whether a period of `length_seconds` that ends at `end` is still running.
 ///
 /// If `end` is further away than the period's length, the period started while the clock was wrongly ahead.
 /// Such a period counts as over, because it would otherwise last too long.
-pub fn lasts(seconds: i64, end: Timestamp, now: Timestamp) -> bool {
-    now < end && end <= now.plus_seconds(seconds + CLOCK_TOLERANCE_SECONDS)
+pub fn is_period_running(length_seconds: i64, end: Timestamp, now: Timestamp) -> bool {
+    now < end && end <= now.plus_seconds(length_seconds + CLOCK_TOLERANCE_SECONDS)
 }

@@ -3,5 +3,5 @@
 mod clock;
 mod timestamp;
 
-pub use clock::{Clock, SystemClock, lasts};
+pub use clock::{Clock, SystemClock, is_period_running};
 pub use timestamp::{DAY, Timestamp, wire};

@@ -206,7 +206,7 @@ impl Kms {
             if !material.is_pending()
                 && let Some(import) = &mut material.import
             {
-                import.is_there = false;
+                import.is_in_cluster = false;
             } else {
                 // Pending material has never encrypted anything, so the key needs no record of it.
                 properties.materials.retain(|material| material.id != material_id);

@@ -133,7 +133,7 @@ pub(super) fn with_import(
         // A key's first material becomes current immediately. Later material is pending until a rotation.
         since: if properties.materials.is_empty() { Some(now) } else { None },
         rotated_by: None,
-        import: Some(Import { is_there: true, valid_to, description }),
+        import: Some(Import { is_in_cluster: true, valid_to, description }),
     });
     Ok(properties)
 }
@@ -153,7 +153,7 @@ fn reimport(
 
     let previous_description = material.import.take().map(|import| import.description);
     let description = input.key_material_description.clone().or(previous_description).unwrap_or_default();
-    material.import = Some(Import { is_there: true, valid_to, description });
+    material.import = Some(Import { is_in_cluster: true, valid_to, description });
     Ok(())
 }
 
@@ -326,7 +326,7 @@ mod tests {
         let mut properties = key_after(&[("a", json!({}))]).unwrap();
         assert!(has_material(&properties, "a", NOW));
         assert!(!has_material(&properties, "b", NOW));
-        properties.materials[0].import.as_mut().unwrap().is_there = false;
+        properties.materials[0].import.as_mut().unwrap().is_in_cluster = false;
         assert!(!has_material(&properties, "a", NOW));
     }
 }

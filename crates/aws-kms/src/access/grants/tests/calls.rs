@@ -33,7 +33,7 @@ fn kms() -> (Kms, String) {
             is_enabled: true,
             tags: BTreeMap::new(),
             deletion: None,
-            passing: None,
+            transient_state: None,
         }))
     };
     let there = KeyPlace { region: "eu-west-1".parse().unwrap(), ..place.clone() };

@@ -418,8 +418,8 @@ impl State {
             return outcome;
         }
 
-        // The restart also applies to a call that another fault only delays. Otherwise, a delay on every call
-        // would hide the restart from the process forever.
+        // `Proceed` includes a call that another fault only delays. Such a call notices the restart too.
+        // Otherwise, a delay on every call would hide the restart from the process forever.
         if outcome.verdict == Verdict::Proceed {
             let restart = self.faults[index].outcome(index, &plan.faults[index], call, numbers);
             outcome = Outcome { delay: outcome.delay.max(restart.delay), ..restart };

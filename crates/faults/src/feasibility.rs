@@ -69,7 +69,8 @@ impl Fault {
         match event {
             Event::Stop(nodes) => self.check_nodes("stop", nodes, resources),
             Event::Disconnect(nodes) => self.check_nodes("disconnect", nodes, resources),
-            // An event that starts later is accepted, because a backup may exist by then.
+            // A missing backup is an error only if the event starts at once. By a later start, a backup may
+            // exist.
             Event::DamageBackup if !resources.has_backup && self.starts_immediately() => {
                 let message = format!(
                     "cluster {cluster} has no backup: run `strongroom backup create` before you load the \

@@ -72,8 +72,8 @@ fn find_hint(name: &str, known: &[&str]) -> Option<String> {
     let words = split_words(name);
     let joined = words.concat();
 
-    // A real member must win over an equally similar guess. Real members come first in the list, but `max_by`
-    // returns the last of several maxima, so the list is reversed.
+    // If several candidates are equally similar, the first should win, because the names of existing members
+    // come first. `max_by` returns the last maximum, so the list is reversed.
     let scored = candidates.iter().rev().map(|(candidate, hint)| (similarity(&joined, candidate), hint));
     let (best_score, best_hint) = scored.max_by(|(left, _), (right, _)| left.total_cmp(right))?;
     if best_score >= MIN_SIMILARITY {
@@ -101,7 +101,8 @@ fn candidates<'a>(known: &[&'a str]) -> Vec<(&'a str, String)> {
     let mut candidates: Vec<_> =
         known.iter().map(|member| (*member, format!("the nearest is `{member}`"))).collect();
 
-    // The guesses apply only inside a `[[fault]]` table, which is the only table with a member `function`.
+    // `GUESSES` lists wrong names that users may try in a `[[fault]]` table. That is the only table with a
+    // member `function`.
     let is_fault_table = known.contains(&"function");
     if is_fault_table {
         candidates.push(("seed", "write `seed` above the first [[fault]]".to_owned()));

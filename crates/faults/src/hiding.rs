@@ -76,8 +76,8 @@ impl Plan {
             self.fault_name(winner)
         );
 
-        // Swapping isn't suggested if the winner causes an outage, which takes precedence even over earlier
-        // faults, or if the winner would then be hidden itself.
+        // The advice to swap the two faults is left out where it wouldn't help: an outage takes precedence in
+        // either order, and after some swaps `winner` would be the fault that never fires.
         let is_outage = winner.onwards || winner.burst.is_some();
         if is_outage || !can_swap(winner, fault) {
             return cause;
@@ -199,7 +199,8 @@ impl Fault {
     fn applies_to_all_calls_of(&self, other: &Self) -> bool {
         match &self.action {
             Some(action) if action.needs_key() => other.needs_key(),
-            // An unusual signature is possible only for some mechanisms, so `other` must be limited to those.
+            // Only ECDSA can return an unusual signature. This fault therefore covers `other` only if `other`
+            // hits nothing but ECDSA calls.
             Some(Action::Answer(answer)) if answer.is_signature() => {
                 if matches!(other.action, Some(Action::Answer(other)) if other.is_signature()) {
                     return true;
@@ -252,7 +253,8 @@ impl Conditions {
     fn selects_all_calls_of(&self, other: &Self) -> bool {
         let Self { nth, times, .. } = self;
         if other.nth.is_empty() {
-            // `other` selects the multiples of its interval, so that interval must be a multiple of this one.
+            // With `every = n`, `other` selects the calls number n, 2n, 3n and so on. `self` selects them all
+            // if its own `every` selects call n, and neither `nth` nor `times` limits it.
             let includes_interval = other.every.is_some_and(|interval| self.every_selects(interval));
             return nth.is_empty() && times.is_none() && includes_interval;
         }

@@ -104,7 +104,8 @@ impl Fault {
             return answer.suits_mechanism(call.mechanism);
         }
 
-        // A `key` condition is enough, because `are_met_by` then checks that the call uses that key.
+        // Some actions need a call that uses a key. If the fault has a `key` condition, that can be assumed
+        // here, because `are_met_by` checks that the call uses the named key.
         let has_key = call.key.is_some() || self.when.key.is_some();
         (has_key || !action.needs_key()) && action.applies_to_function(call.function)
     }

@@ -398,9 +398,9 @@ fn parse_return(source: &Source<'_>, value: Value<'_, '_>, when: &Conditions) ->
 
     let name = source.string("return", value)?;
 
-    // Look the name up as both kinds, and leave a mismatch with the fault's functions to
-    // `consistency::check`. If both lookups fail, keep the first error, which suggests a name of the kind
-    // that fits the functions.
+    // The name may be a PKCS#11 return code or an AWS exception, so try both. `consistency::check` later
+    // rejects a kind that doesn't fit the fault's functions. The fitting kind is tried first, and its error
+    // is kept, because that error suggests a usable name.
     let action = if when.aws_function().is_some() {
         throw_action(name).or_else(|error| return_action(name).or(Err(error)))
     } else {

@@ -36,7 +36,7 @@ pub(crate) type Value<'a, 't> = &'a Spanned<DeValue<'t>>;
 /// The methods that read a value take the `name` of the value's member (its TOML key), for error messages.
 pub(crate) struct Source<'t> {
     text: &'t str,
-    /// The byte offset at which each line starts.
+    /// The byte offset at which each line starts, in ascending order.
     line_starts: Vec<usize>,
 }
 

@@ -10,8 +10,7 @@ use strongroom_model::Blob;
 /// The initial capacity of the encoding buffer, in bytes. Most records fit, so the buffer rarely has to grow.
 const INITIAL_CAPACITY: usize = 2048;
 
-/// A buffer that wipes its old allocation when it grows, and its final allocation when it is dropped. It
-/// wipes an allocation by converting it into a [`Blob`], which zeroes its bytes on drop.
+/// A buffer that wipes its old allocation when it grows, and its final allocation when it is dropped.
 struct Buffer(Vec<u8>);
 
 impl Buffer {
@@ -19,14 +18,19 @@ impl Buffer {
     fn grow(&mut self, additional: usize) {
         let mut grown = Vec::with_capacity((self.0.len() + additional).max(2 * self.0.capacity()));
         grown.extend_from_slice(&self.0);
-        drop(Blob::from(std::mem::replace(&mut self.0, grown)));
+        wipe_and_free(std::mem::replace(&mut self.0, grown));
     }
 }
 
 impl Drop for Buffer {
     fn drop(&mut self) {
-        drop(Blob::from(std::mem::take(&mut self.0)));
+        wipe_and_free(std::mem::take(&mut self.0));
     }
+}
+
+/// Zeroes an allocation and frees it. A [`Blob`] does both when it's dropped.
+fn wipe_and_free(bytes: Vec<u8>) {
+    drop(Blob::from(bytes));
 }
 
 impl Write for Buffer {
@@ -46,7 +50,8 @@ impl Write for Buffer {
 pub(crate) fn encode(content: &impl Encode<()>) -> Blob {
     let mut encoder = Encoder::new(Buffer(Vec::with_capacity(INITIAL_CAPACITY)));
     encoder.encode(content).expect("a buffer in memory takes everything");
-    Blob::from(std::mem::take(&mut encoder.writer_mut().0))
+    let Buffer(bytes) = encoder.writer_mut();
+    Blob::from(std::mem::take(bytes))
 }
 
 /// Decodes exactly one value. Returns `None` if the bytes are invalid, or if bytes remain after the value.
@@ -131,12 +136,15 @@ pub(crate) mod attributes {
     }
 
     fn decode_nested(decoder: &mut Decoder<'_>, depth: usize) -> Result<Attributes, DecodeError> {
-        // Reject a map of indefinite length, which is never written, and nesting that could overflow the
-        // stack.
-        let count = match decoder.map()? {
-            Some(count) if depth <= limits::MAX_TEMPLATE_DEPTH => count,
-            _ => return Err(DecodeError::message("attributes of unknown number or depth")),
-        };
+        let malformed = || DecodeError::message("attributes of unknown number or depth");
+
+        // CBOR allows a map that doesn't state its length, but `encode_nested` never writes one.
+        let count = decoder.map()?.ok_or_else(malformed)?;
+
+        // Unlimited nesting could overflow the stack.
+        if depth > limits::MAX_TEMPLATE_DEPTH {
+            return Err(malformed());
+        }
 
         // Limit the allocation, because a corrupt record can claim any count.
         let capacity = usize::try_from(count).unwrap_or(0).min(limits::MAX_TEMPLATE);

@@ -32,8 +32,11 @@ pub(crate) enum Record {
     Policy(Policy),
     User(User),
     Object(Object),
-    Revocation { expires: u64 },
+    Revocation {
+        expires: u64,
+    },
     Token(QuorumToken),
+    /// One node's count of a user's consecutive failed logins.
     Failures(u32),
     Identity(Identity),
     ClientTrust(ClientTrust),

@@ -310,7 +310,9 @@ impl Attributes {
 
     /// Removes an attribute, and returns its value.
     pub fn remove(&mut self, attribute: AttributeType) -> Option<Value> {
-        self.position(attribute).ok().map(|index| self.0.remove(index).1)
+        let index = self.position(attribute).ok()?;
+        let (_, value) = self.0.remove(index);
+        Some(value)
     }
 
     /// Removes the attributes for which `predicate` is true, and returns them as a new set.
@@ -373,6 +375,7 @@ impl Attributes {
     }
 
     /// Returns `Ok` with the index of an attribute, or `Err` with the index at which it would be inserted.
+    /// Inserting there keeps the list sorted by attribute type, which the binary search relies on.
     fn position(&self, attribute: AttributeType) -> Result<usize, usize> {
         self.0.binary_search_by_key(&attribute, |(attribute, _)| *attribute)
     }

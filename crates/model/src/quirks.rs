@@ -12,42 +12,43 @@ use crate::{Error, Result, ReturnCode};
 /// A row ends in `permits` if the quirk lifts a rule instead of adding one. Each row's doc comment is also
 /// published as the quirk's description in `docs/reference/quirks.md`.
 macro_rules! quirks {
-    ($($(#[doc = $doc:literal])* $name:ident = $word:literal, $default:literal $(, $permits:ident)?;)*) => {
+    ($($(#[doc = $doc:literal])* $quirk:ident = $name:literal, $default:literal $(, $permits:ident)?;)*) => {
         /// A behavior of AWS CloudHSM that can be turned on and off, because it isn't known exactly or
         /// because it hinders clients that were written for other HSMs.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Quirk {
-            $($(#[doc = $doc])* $name,)*
+            $($(#[doc = $doc])* $quirk,)*
         }
 
         impl Quirk {
             /// All quirks.
-            pub const ALL: &'static [Self] = &[$(Self::$name,)*];
+            pub const ALL: &'static [Self] = &[$(Self::$quirk,)*];
 
-            /// Returns the quirk's name on the command line.
+            /// Returns the quirk's name, such as `vendor-templates`. This is the word that `--quirk` takes.
             pub const fn word(self) -> &'static str {
-                match self { $(Self::$name => $word,)* }
+                match self { $(Self::$quirk => $name,)* }
             }
 
             /// Returns whether the quirk is on by default.
             pub const fn is_default(self) -> bool {
-                match self { $(Self::$name => $default,)* }
+                match self { $(Self::$quirk => $default,)* }
             }
 
             /// Returns whether turning the quirk on lifts a rule. All other quirks add a rule.
             const fn permits(self) -> bool {
-                match self { $(Self::$name => !stringify!($($permits)?).is_empty(),)* }
+                // `stringify!` yields "permits" if the row ends in that word, and otherwise an empty string.
+                match self { $(Self::$quirk => !stringify!($($permits)?).is_empty(),)* }
             }
 
-            /// Returns a description for the documentation.
+            /// Returns the quirk's description for the documentation, which is the text of its doc comment.
             pub const fn meaning(self) -> &'static str {
-                match self { $(Self::$name => concat!($($doc),*),)* }
+                match self { $(Self::$quirk => concat!($($doc),*),)* }
             }
         }
 
         impl Quirks {
             /// The quirks that are on by default.
-            pub const DEFAULT: Self = Self(0)$(.with(Quirk::$name, $default))*;
+            pub const DEFAULT: Self = Self(0)$(.with(Quirk::$quirk, $default))*;
         }
     };
 }
@@ -160,7 +161,17 @@ pub struct Quirks(u64);
 pub struct QuirkSwitch(pub Quirk, pub bool);
 
 /// The quirks that are on if all bits of a [`Quirks`] are zero. They were the defaults in Strongroom 0.3.
-const ON_WITHOUT_BITS: u64 = 0b1_1010_1111_1111;
+const ON_WITHOUT_BITS: u64 = Quirks::bit(Quirk::VendorTemplates)
+    | Quirks::bit(Quirk::MissingFunctions)
+    | Quirks::bit(Quirk::NoReadOnlySessions)
+    | Quirks::bit(Quirk::VendorSizes)
+    | Quirks::bit(Quirk::DataLimits)
+    | Quirks::bit(Quirk::KdfRequired)
+    | Quirks::bit(Quirk::OaepSameHash)
+    | Quirks::bit(Quirk::DerivedIsLocal)
+    | Quirks::bit(Quirk::Sdk3Wraps)
+    | Quirks::bit(Quirk::DrawnIv)
+    | Quirks::bit(Quirk::OnePart);
 
 impl Quirk {
     /// Returns the error for a call that this quirk's rule rejects. The message says how to disable the rule.

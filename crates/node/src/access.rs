@@ -131,7 +131,9 @@ impl<'a> Caller<'a> {
                 let replica = lock_replica();
                 let found = replica.object(handle).filter(|record| self.sees(&record.value));
 
-                // Any change may have deleted or hidden the object, so a miss depends on the latest revision.
+                // The response waits until all nodes have the revision that it depends on. For a missing
+                // object that is the latest revision, because any change may have deleted or hidden the
+                // object.
                 self.staleness.observe(found.map_or(Revision::MAX, |record| record.version));
                 found.map(|record| Located {
                     object: Arc::clone(&record.value),
@@ -230,8 +232,9 @@ impl<'a> Caller<'a> {
 
         let error = Error::new(ReturnCode::ACTION_PROHIBITED, "only the owner of the object can do this");
 
-        // AWS's message needs two quirks: `sharing-limits` here, and `vendor-cli` below. This way, the
-        // message doesn't change for existing clusters that have only `vendor-cli`.
+        // AWS's wording is used only if two options are on: `sharing-limits`, which is checked here, and
+        // `vendor-cli`, which `with_vendor_message` checks. This way, the message doesn't change for existing
+        // clusters that have only `vendor-cli`.
         if !self.profile_settings.has(Quirk::SharingLimits) {
             return Err(error);
         }

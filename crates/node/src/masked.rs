@@ -164,7 +164,12 @@ impl Caller<'_> {
 
         // With the `cloudhsm` profile each node counts failed logins separately, so each node gets the count.
         let has_node_failures = self.node.profile() == Profile::CloudHsm && content.failures > 0;
-        let members = if has_node_failures { self.node.cluster_handle.members().0 } else { Vec::new() };
+        let members = if has_node_failures {
+            let (members, _epoch) = self.node.cluster_handle.members();
+            members
+        } else {
+            Vec::new()
+        };
 
         self.commit(|replica| {
             let approval = self.check_officer_approval(replica, Service::User)?;
@@ -205,9 +210,9 @@ impl Caller<'_> {
     ) -> Result<StoredObject> {
         let replica = self.node.replica.read();
 
-        // The local user with the owner's name must be the same user, and so have the same ID. The exception
-        // is a caller who is logged in as that local user. Whoever can log in under that name to both
-        // clusters gains nothing by inserting the key.
+        // The key must not go to a different user who merely has the owner's name, so the user IDs are
+        // compared. The exception is a caller who is logged in as that local user. Whoever can log in under
+        // that name to both clusters gains nothing by inserting the key.
         if let Some(owner) = &key.owner
             && let Some(local_user) = replica.user(Role::CryptoUser, owner)
             && local_user.value.id != ids.get(owner).copied()

@@ -254,7 +254,7 @@ impl Node {
 
     /// Returns the audit events for an update that is about to be applied to `replica`.
     fn audit_events(&self, replica: &Replica, update: &Update) -> Vec<Event> {
-        // A node that copies the whole state doesn't log each record.
+        // An update without a base is a snapshot of the whole state. Its records aren't logged one by one.
         let revision = replica.revision();
         if update.base.is_none() || !update.advances(revision) {
             return Vec::new();
@@ -298,7 +298,8 @@ impl Node {
     /// revision must wait for this, or the client could miss the change on another node. [`Revision::MAX`]
     /// means this node's latest revision.
     pub(crate) fn wait_for_replication(&self, revision: Revision) {
-        // The common case needs no lock on the replica.
+        // Usually all nodes already have the revision. Checking that first avoids the lock that
+        // `self.revision()` takes.
         let synced = self.cluster_handle.synced_revision();
         if revision <= synced {
             return;
@@ -407,8 +408,8 @@ impl Node {
     pub fn is_connected(&self) -> bool {
         let connected = self.cluster_handle.is_connected();
 
-        // Every request gets here, so the flag is read first to avoid an atomic write. If several threads see
-        // a change, the swap lets only one of them log it.
+        // Every request gets here, so `logged_as_disconnected` is read first to avoid an atomic write. If
+        // several threads see a change, the swap lets only one of them log it.
         let disconnected = !connected;
         let has_changed = self.logged_as_disconnected.load(Ordering::Relaxed) != disconnected
             && self.logged_as_disconnected.swap(disconnected, Ordering::Relaxed) != disconnected;

@@ -60,9 +60,11 @@ pub(crate) struct Backup {
 enum Key {
     Policy,
     User(Role, String),
+    /// The object's handle.
     Object(u64),
     Revocation([u8; 16]),
     Token([u8; 32]),
+    /// The ID of the node that counts the failed logins, and the user's role and name.
     Failures(u16, Role, String),
     Identity,
     ClientTrust,

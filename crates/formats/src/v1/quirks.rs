@@ -21,7 +21,8 @@ impl v2::Quirks {
             differences & (1 << bit) != 0
         }
 
-        // A negation marks a quirk that was on by default. Quirks that were added later are off.
+        // A set bit inverts the default, so `!is_set` is used for the options that were on by default.
+        // Options that were added after Strongroom 0.1 are off.
         Self {
             vendor_templates: !is_set(differences, 0),
             missing_functions: !is_set(differences, 1),

@@ -83,7 +83,7 @@ impl MechanismSpec {
             return !key_type.is_secret();
         }
 
-        // The table has room for only one key type, but these ECDH mechanisms also accept Montgomery keys.
+        // `self.key_type` holds only one key type, but these ECDH mechanisms also accept Montgomery keys.
         let is_ecdh = self.algorithm == Algorithm::Ecdh || self.kind == MechanismType::ECDH_AES_KEY_WRAP;
         if is_ecdh && key_type == KeyType::EcMontgomery {
             return true;

@@ -157,7 +157,8 @@ impl Target {
         }
     }
 
-    /// Returns the value for [`Event::keys`], given the objects that the request has created.
+    /// Returns the value for [`Event::keys`], given the objects that the request has created: first the
+    /// handle of the private or secret key, then that of the public key.
     fn key_handles(&self, created: &[&ObjectInfo]) -> Option<(u64, u64)> {
         match self {
             Self::None | Self::Caller | Self::User(..) => None,

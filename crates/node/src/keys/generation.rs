@@ -59,7 +59,8 @@ impl Caller<'_> {
         let object = self.build_generated_key(subject, mechanism, &template, &material, key)?;
         let info = self.store(object.with_acl(acl))?;
 
-        // Some password-based mechanisms also return bytes, such as an IV. These need the longer response.
+        // Some password-based mechanisms also return bytes, such as an IV. `Response::Object` has no room for
+        // them.
         if generated.output.is_empty() {
             return Ok(Response::Object(info));
         }
@@ -89,7 +90,7 @@ impl Caller<'_> {
         let attributes = rules::build_attributes(subject, Origin::Generate, template, &material)?;
         let info = self.store(self.new_object(attributes, None)?.with_acl(acl))?;
 
-        // A mechanism that returns its seed needs the longer response.
+        // Some mechanisms also return their seed. `Response::Object` has no room for it.
         if generated.seed.is_empty() {
             return Ok(Response::Object(info));
         }
@@ -135,7 +136,8 @@ impl Caller<'_> {
         let pair = crypto::generate_pair(generator, &parameters)
             .map_err(|error| self.redirect_if_canceled(error))?;
 
-        // A daemon for tests now starts to generate similar RSA keys in advance. Other daemons do nothing.
+        // To speed up tests, a daemon can generate more RSA keys of this size in advance. Unless that is
+        // enabled, the call does nothing.
         crypto::prepare_keys_like(&pair.key);
 
         let public_key = self.build_pair_half(

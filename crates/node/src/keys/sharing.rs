@@ -257,7 +257,8 @@ fn check_shareable(located: &Located) -> Result<()> {
     Err(Error::new(ReturnCode::ACTION_PROHIBITED, message))
 }
 
-/// Returns a key's ACL without a user.
+/// Returns a key's ACL without a user. The binary search relies on [`StoredObject::with_acl`], which sorts
+/// the names.
 fn acl_without_user(key: &StoredObject, user: &UserName) -> Result<KeyAcl> {
     let mut acl = key.acl.clone();
     let Ok(position) = acl.share_with.binary_search(user) else {

@@ -28,8 +28,8 @@ impl Caller<'_> {
                 }
             }
 
-            // This call checks the token keys. Its constraints are discarded, because nothing is committed
-            // here.
+            // This call fails if a token key already has the ID. On success it returns constraints for a
+            // commit, which aren't needed because nothing is committed here.
             self.unique_id_constraints(&self.node.replica.read(), *handle, object)?;
         }
         Ok(())

@@ -59,8 +59,8 @@ impl Caller<'_> {
     pub(crate) fn check_capacity(&self, class: ObjectClass, template: &Attributes) -> Result<()> {
         let on_token = template.bool(A::TOKEN) == Some(true);
 
-        // A new token object is passed to the check. A new session key is instead added to the node's count
-        // of session keys, until the guard is dropped at the end of the check.
+        // The check below must count the new object. A token object is passed to it as an argument. A session
+        // key is instead added to the node's count of session keys, until the guard is dropped.
         let _key_guard = if on_token { None } else { self.node.session_keys.add_if_key(class) };
         let new_token_objects: &[ObjectClass] = if on_token { &[class] } else { &[] };
 

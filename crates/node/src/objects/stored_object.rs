@@ -285,8 +285,8 @@ impl StoredObject {
             A::DIGESTED_VALUE if may_read_secrets => self.unseal(masking).ok()?.remove(A::VALUE),
             // SoftHSM wraps a point on an Edwards or Montgomery curve in an OCTET STRING. A key that was
             // created by the rules of the `standard` profile stores the bare point, so the wrapper is added
-            // here. Only such a public key has a check value. The point has at most 57 bytes, so its length
-            // fits into one byte.
+            // here. Such a key is recognized by its check value, which SoftHSM's public keys lack. The point
+            // has at most 57 bytes, so its length fits into one byte.
             A::EC_POINT
                 if self.attributes.contains(A::CHECK_VALUE) && self.key_type() != Some(KeyType::Ec) =>
             {

@@ -113,7 +113,7 @@ impl Challenges {
             time: now,
         };
 
-        // The nonce covers the other encoded fields, so it's filled in last.
+        // The nonce is a MAC over the other encoded fields, so it's filled in last.
         let mut challenge = fields.encode();
         let nonce = self.compute_nonce(scope, &challenge);
         challenge[NONCE].copy_from_slice(&nonce);

@@ -29,7 +29,7 @@ const LAYOUT_VERSION: u16 = 1;
 pub(super) const NONCE_LEN: usize = 16;
 pub(super) type Nonce = [u8; NONCE_LEN];
 
-// The positions of the fields within a part.
+// The byte positions of the fields within one 80-byte part of a token or a challenge.
 const VERSION: Range<usize> = 0..2;
 const SERVICE: Range<usize> = 2..4;
 const ID: Range<usize> = 4..8;

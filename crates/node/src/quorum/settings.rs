@@ -49,7 +49,8 @@ impl Caller<'_> {
                 return Err(Error::new(ReturnCode::ARGUMENTS_BAD, message));
             }
 
-            // The commit fails if one of the officers who make the new value reachable changes first.
+            // The new value needs that many officers with registered keys. The added checks fail the commit
+            // if one of those officers is changed or deleted first.
             let mut approval = self.check_officer_approval(replica, Service::Quorum)?;
             for (key, expect) in approvers.commit_checks(value) {
                 approval = approval.with_check(key, expect);

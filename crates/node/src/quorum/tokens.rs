@@ -63,7 +63,7 @@ impl Caller<'_> {
         let node_count = members.len().max(1);
 
         let parts = (0..node_count).flat_map(|position| {
-            // `with_mark` replaces the ID.
+            // `id: 0` is a placeholder. `with_mark` overwrites it with a hash that identifies this cluster.
             let part =
                 TokenPart { service: service.number(), id: 0, key, nonce: random::bytes(), user, time };
             data::with_mark(part.encode(), position, self.node.serial())
@@ -84,7 +84,8 @@ impl Caller<'_> {
             }
             Some(key) => {
                 let object = self.locate(key)?.object;
-                // The settings don't matter, because a key has its own quorum values.
+                // A key has its own quorum values, so the cluster's settings are ignored, and the defaults
+                // can stand in for them.
                 if token::required_approvals(&QuorumSettings::default(), service, Some(&object)) > 1 {
                     return Ok(());
                 }

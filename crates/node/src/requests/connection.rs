@@ -147,7 +147,8 @@ impl Connection {
     /// Resets `staleness` for a new request, and checks the connection's login against the replica. A login
     /// that has ended is removed. Returns the replica's revision and the result of the check.
     fn start_request(&mut self, extras: &Extras) -> (Revision, LoginStatus) {
-        // A node that might miss a logout of the ticket counts as disconnected.
+        // `authorize_ticket` ensures that this node learns of the client's logout on any machine. If that
+        // fails, the node counts as disconnected.
         let connected = self.node.is_connected() && self.authorize_ticket();
 
         let replica = self.node.replica.read();
@@ -157,7 +158,8 @@ impl Connection {
 
         let Some(principal) = &self.principal else { return (revision, LoginStatus::Unchanged) };
 
-        // A valid login depends only on the user's record. An invalid one may result from any change.
+        // The response waits until all nodes have the revision that it depends on. For a valid login, that is
+        // the last change of the user's record. An invalid login may result from any change.
         let user_version = principal.user_version_if_valid(&replica);
         self.staleness.observe(user_version.unwrap_or(Revision::MAX));
         drop(replica);

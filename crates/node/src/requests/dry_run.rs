@@ -24,8 +24,9 @@ impl Connection {
     ) -> Result<Response> {
         let caller = self.caller(session, extras);
 
-        // Older clients request dry runs of their own internal lookups too, so their lookups simply pass.
-        // These clients also don't know the response `NoForecast`, and get `Done` in its place below.
+        // Older clients also mark their own internal lookups as dry runs. Those aren't the application's
+        // calls, so they are reported as successful. These clients also don't know the response `NoForecast`,
+        // and get `Done` in its place below.
         let is_old_client = caller.hello.protocol <= BASE_PROTOCOL;
         if is_old_client && !handler_supports_dry_run(&request) {
             return Ok(Response::Done);

@@ -22,10 +22,12 @@ use crate::users::ticket::Principal;
 /// depends on.
 #[derive(Debug, Default)]
 pub(crate) struct RequestStaleness {
-    /// The profile and the options that apply to the request.
+    /// The profile and the options that apply to the request. [`Caller::profile`] and
+    /// [`Caller::profile_settings`] are copies of this field.
     pub(crate) profile_settings: ProfileSettings,
-    /// Whether the request is a dry run that has replaced `profile_settings` with those of the `cloudhsm`
-    /// profile.
+    /// Whether the request is a *forecast*: a dry run that predicts CloudHSM's response in a cluster with
+    /// another profile. `Connection::handle_dry_run` sets this field when it replaces `profile_settings` with
+    /// those of the `cloudhsm` profile. The code that looks up and authorizes keys reads it.
     pub(crate) is_forecast: bool,
     /// Whether the node was connected to its cluster when the request arrived.
     connected: bool,
@@ -79,7 +81,8 @@ impl Caller<'_> {
     }
 
     /// Like [`Self::require_cluster_state`], but for a request that depends only on individual records. The
-    /// handler must pass the versions of those records to [`RequestStaleness::observe`].
+    /// handler must pass each record's `version`, which is the revision of its last change, to
+    /// [`RequestStaleness::observe`].
     pub(crate) fn require_individual_records(&self) -> Result<()> {
         if self.staleness.serves_cluster_state {
             return Ok(());
@@ -98,12 +101,14 @@ impl Caller<'_> {
     ///
     /// `CKR_DEVICE_ERROR` if the node may have missed a logout. The reply then reports
     /// [`Readiness::Disconnected`].
-    pub(crate) fn require_logouts(&self) -> Result<()> {
-        // Authorizing a ticket from an unknown machine makes the node catch up with all earlier logouts.
+    pub(crate) fn require_no_missed_logout(&self) -> Result<()> {
+        // There is no ticket yet. `authorize_ticket` is called for its side effect: it makes the node receive
+        // all earlier logouts. `machine: None` keeps it from skipping that step, as it may for a ticket that
+        // this machine issued.
         let origin = TicketOrigin { process_group: self.hello.process_group, machine: None };
-        let has_logouts = self.staleness.connected
+        let is_caught_up = self.staleness.connected
             && self.node.cluster_handle.authorize_ticket(&origin, &mut TicketAuthorization::default());
-        if has_logouts || self.profile == Profile::CloudHsm {
+        if is_caught_up || self.profile == Profile::CloudHsm {
             return Ok(());
         }
 
@@ -131,9 +136,10 @@ impl Caller<'_> {
 }
 
 impl Node {
-    /// Call this method for a login that looks invalid on this node. Returns an error if the login may still
-    /// be valid, for example because the node has missed the user's new password. Returns `None` if the login
-    /// has certainly ended.
+    /// Decides whether a login that looks invalid on this node has really ended.
+    ///
+    /// Returns an error if the login may still be valid, for example because the node has missed the user's
+    /// new password. Returns `None` if the login has certainly ended.
     pub(crate) fn unverifiable_login_error(&self, principal: &Principal, connected: bool) -> Option<Error> {
         if !connected {
             return Some(self.disconnected_error("can't check the login"));
@@ -143,7 +149,8 @@ impl Node {
         self.cluster_handle.check_not_stale(&[RecordKey::User(role, name)]).err()
     }
 
-    /// In the message, `consequence` follows "the node is disconnected from its cluster and".
+    /// Returns the error for a request that this node rejects because it's disconnected. In the message,
+    /// `consequence` follows "the node is disconnected from its cluster and".
     fn disconnected_error(&self, consequence: &str) -> Error {
         let node = self.id.0;
         let message = format!(

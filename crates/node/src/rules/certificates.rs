@@ -81,8 +81,8 @@ pub(super) fn check_certificate(template: &Attributes) -> Result<()> {
 /// Removes the attributes that belong only to other types of certificates. Filling in the defaults has added
 /// them.
 pub(super) fn remove_inapplicable(attributes: &mut Attributes) {
-    // The only type that gets here without a column is SoftHSM's type for OpenPGP. It has the attributes of
-    // X.509.
+    // `ATTRIBUTES_BY_TYPE` has a column for each certificate type that gets here, except SoftHSM's type for
+    // OpenPGP. That type has the attributes of X.509.
     let column = type_column(attributes).unwrap_or(X509_COLUMN);
     for (attribute, _) in ATTRIBUTES_BY_TYPE.iter().filter(|(_, letters)| letters[column] == b'N') {
         attributes.remove(*attribute);

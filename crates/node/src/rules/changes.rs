@@ -166,7 +166,7 @@ fn check_new_value(
 /// Checks a new `value` for an attribute that can't change. This normally fails, but PKCS#11 accepts an empty
 /// value for the attributes that are computed from a key (PKCS#11 3.2 sections 4.10 and 4.11).
 fn check_fixed_attribute(subject: Subject, attribute: A, value: &Value) -> Result<Effect> {
-    // AWS's attribute tables have no such exceptions.
+    // With AWS's attribute rules, even an empty value is rejected.
     if subject.profile_settings.has(Quirk::VendorTemplates) {
         return Err(forbidden_change(attribute, value, CANNOT_CHANGE));
     }

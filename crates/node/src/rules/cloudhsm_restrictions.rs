@@ -51,7 +51,7 @@ pub(super) fn check_import(profile_settings: ProfileSettings, key_type: Option<K
 /// Replaces the check value of a public or private key with CloudHSM's, which is computed from the public
 /// key.
 pub(super) fn replace_check_value(profile_settings: ProfileSettings, attributes: &mut Attributes) {
-    // Certificates can have a `CKA_PUBLIC_KEY_INFO` too, but they have no key type.
+    // The test for `CKA_KEY_TYPE` excludes certificates, which can have a `CKA_PUBLIC_KEY_INFO` too.
     if profile_settings.has(Quirk::VendorCli)
         && attributes.contains(A::KEY_TYPE)
         && let Some(info) = attributes.bytes(A::PUBLIC_KEY_INFO)

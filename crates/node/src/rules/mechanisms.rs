@@ -188,8 +188,8 @@ fn unsupported_mechanism(profile_settings: ProfileSettings, kind: MechanismType,
             "the profile cloudhsm doesn't allow it in FIPS mode; create the cluster with `--mode NON_FIPS`",
         );
 
-        // AWS's library has other codes for two of these cases. `recode` uses them if the cluster imitates
-        // its codes.
+        // For the following two uses, AWS's library doesn't return `CKR_MECHANISM_INVALID`. `recode`
+        // substitutes AWS's code if the cluster imitates AWS's return codes.
         return match (kind, purpose) {
             (MechanismType::DES3_KEY_GEN, _) => profile_settings.recode(error, ReturnCode::FUNCTION_FAILED),
             (MechanismType::RSA_PKCS, Purposes::DECRYPT) => {

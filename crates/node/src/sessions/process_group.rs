@@ -275,7 +275,8 @@ impl ProcessGroup {
         let mut inner = self.inner.write();
         inner.confirmations.retain(|(owner, _)| *owner != session);
 
-        // Clients can leave confirmations unused, so an earlier one is evicted when the list is full.
+        // A client may confirm a key and then never use it. The oldest entry is therefore evicted when the
+        // list is full.
         if inner.confirmations.len() >= limits::MAX_OPERATIONS {
             inner.confirmations.remove(0);
         }

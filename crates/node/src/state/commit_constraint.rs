@@ -89,7 +89,8 @@ impl StateAfterChange<'_> {
     }
 
     fn has_user_or_object_except(&self, kept: &RecordKey) -> bool {
-        // The pending writes need no filter, because they contain only users and objects.
+        // Unlike the replica's keys below, the pending writes aren't filtered with `is_user_or_object`,
+        // because they contain only users and objects.
         if self.writes().any(|(key, record)| record.is_some() && key != kept) {
             return true;
         }

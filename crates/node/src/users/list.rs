@@ -18,7 +18,8 @@ impl Caller<'_> {
     /// who can't log in. It ends with the appliance user, and starts with the unactivated admin if the
     /// cluster has no officer yet.
     pub(crate) fn list_users(&self) -> Response {
-        // These counts must be read before the replica is locked.
+        // `uncommitted_failures_by_user` locks the replica itself, so it's called before the lock below is
+        // taken.
         let uncommitted = self.node.uncommitted_failures_by_user();
         let replica = self.node.replica.read();
         let max_failures = PasswordLimits::of(replica.profile_settings()).failures;

@@ -53,7 +53,8 @@ impl Caller<'_> {
         let principal = self.require_login()?;
         let instance = self.session.instance;
 
-        // Normally the record is kept until all tickets that it invalidates have expired.
+        // A logout is stored as a revocation record. Except in SoftHSM mode, that record is kept until all
+        // tickets that it invalidates have expired.
         let lifetime =
             if self.node.is_softhsm_mode() { SOFTHSM_REVOCATION_SECONDS } else { limits::TICKET_SECONDS };
         let expires = self.node.clock.now() + lifetime;
@@ -402,7 +403,7 @@ impl Caller<'_> {
         if earlier_login != EarlierLogin::None {
             // The process may have logged out on another machine, and this node may not have that logout yet.
             // The new ticket would then be older than the logout, and the other machines would reject it.
-            self.require_logouts()?;
+            self.require_no_missed_logout()?;
         }
 
         // A logout normally waits only for the machines that it knows to accept the ticket. If the process

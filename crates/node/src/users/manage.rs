@@ -127,8 +127,8 @@ impl Caller<'_> {
 
         self.check_new_password(&login.password)?;
 
-        // A change of one's own password doesn't depend on the policy. The other changes depend on its quorum
-        // values.
+        // Changing another user's password or deregistering a key may need approvals. The policy says how
+        // many, so this node's copy of it must be current.
         if !is_own || deregistration == Deregistration::Requested {
             self.check_policy_not_stale()?;
         }

@@ -92,8 +92,8 @@ impl Caller<'_> {
             objects.push(derivation.build_object(plan, value)?.with_acl(acl.clone()));
         }
 
-        // A few mechanisms create several keys, or also return bytes such as IVs. They need the longer
-        // response.
+        // A few mechanisms create several keys, or also return bytes such as IVs. They need
+        // `Response::Derived`, because `Response::Object` holds only one key.
         let mut infos = self.store_all(objects)?;
         if infos.len() == 1 && derived.output.is_empty() {
             return Ok(Response::Object(infos.remove(0)));
@@ -158,7 +158,8 @@ impl Caller<'_> {
                 template.set(public_attribute, value.clone());
             }
         }
-        // A template can't set the subject of a derived key, so the subject is passed with the key's values.
+        // The public key inherits `CKA_SUBJECT`. A template can't set that attribute for a derived key, so
+        // it's passed with the key's values instead.
         if let Some(subject) = private_key.attributes.get(A::SUBJECT) {
             values.set(A::SUBJECT, subject.clone());
         }

@@ -29,7 +29,8 @@ pub(super) fn check_parameters(
         }
         Params::Ecdh { kdf: None, .. } => check_ecdh_without_kdf(profile_settings)?,
         Params::Gcm { iv, .. } if !iv.is_empty() => check_caller_iv(profile_settings, purpose)?,
-        // With CCM the caller chooses the nonce, which has the risk that `check_caller_iv` describes.
+        // With CCM the caller chooses the nonce. If two keys are wrapped with the same nonce, knowing one of
+        // them reveals the other.
         Params::Ccm { .. } if purpose == ck::CKF_WRAP && profile_settings.is_strict() => {
             return Err(invalid_parameters(
                 "under the profile strict CCM can't wrap: use GCM with an empty initialization vector",

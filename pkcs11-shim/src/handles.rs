@@ -65,7 +65,8 @@ impl LogoutCounter {
     /// Checks and removes the logout mark of a handle from the application.
     pub(crate) fn unmark(&self, handle: Handle) -> MarkedHandle {
         let current_mark = self.current_mark();
-        // Session objects and built-in objects never have a mark, so there is nothing to check or remove.
+        // Only the handles of private token objects get a logout mark. Session objects and built-in objects
+        // never do, so there is nothing to check or remove.
         let is_never_marked =
             handle.location() != ObjectLocation::Cluster || handle.0 >= Handle::FIRST_BUILT_IN;
         if current_mark == 0 || is_never_marked {

@@ -69,7 +69,8 @@ pub(crate) fn login_user(
 /// `CKR_FUNCTION_CANCELED` if that variable is needed but unset, and the errors of [`Pin::read`].
 fn entered_pin(session: &Session, pin: &InBytes<'_>) -> Result<Blob> {
     if !pin.is_null() || !session.device().has_pin_pad() {
-        return Ok(Blob::from(Pin::read(pin, ReturnCode::PIN_INCORRECT)?.0));
+        let Pin(bytes) = Pin::read(pin, ReturnCode::PIN_INCORRECT)?;
+        return Ok(Blob::from(bytes));
     }
 
     let Some(entry) = process_log::variable(PIN_PAD_VARIABLE) else {
@@ -77,7 +78,8 @@ fn entered_pin(session: &Session, pin: &InBytes<'_>) -> Result<Blob> {
         return Err(Error::new(ReturnCode::FUNCTION_CANCELED, message));
     };
     let entry = Blob::from(entry.into_encoded_bytes());
-    Ok(Blob::from(Pin::within_limit(&entry, ReturnCode::PIN_INCORRECT)?.0))
+    let Pin(bytes) = Pin::within_limit(&entry, ReturnCode::PIN_INCORRECT)?;
+    Ok(Blob::from(bytes))
 }
 
 /// Does the work of `C_Login` and `C_LoginUser`. `credentials` is called only after the user type has been
@@ -123,7 +125,7 @@ fn log_in_as(
     }
 
     token::record_login(slot, role, &password);
-    // The client has sent the request itself, so add it to the call's recording here.
+    // `Client::login` bypasses the session's code that records requests, so record this one here.
     let login_without_password = Login { role, user: name.clone(), password: Blob::new() };
     call_details::record_request(session, &Request::Login(login_without_password), &[], None);
     slot.set_user(Some((role, name)));

@@ -33,7 +33,9 @@ pub(crate) struct Module {
 /// A part of the session table with its own lock, so that threads with different sessions rarely contend.
 #[derive(Default)]
 #[repr(align(64))]
-struct Shard(RwLock<HashMap<u64, Arc<Session>, BuildHasherDefault<HandleHasher>>>);
+struct Shard {
+    by_handle: RwLock<HashMap<u64, Arc<Session>, BuildHasherDefault<HandleHasher>>>,
+}
 
 impl Module {
     /// Reads the configuration and creates the slots. Without a configuration, there is one empty slot.
@@ -94,7 +96,7 @@ impl Module {
     /// `CKR_SESSION_HANDLE_INVALID` if there is no such session.
     pub(crate) fn session(&self, handle: CK_SESSION_HANDLE) -> Result<Arc<Session>> {
         let handle = widen(handle);
-        let session = read(&self.shard(handle).0).get(&handle).cloned();
+        let session = read(&self.shard(handle).by_handle).get(&handle).cloned();
         session.ok_or_else(|| self.invalid_session(handle))
     }
 
@@ -114,7 +116,7 @@ impl Module {
         {
             let _fork_guard = state::block_forks();
             session.slot().register_session(session.is_read_write())?;
-            write(&self.shard(handle).0).insert(handle, session);
+            write(&self.shard(handle).by_handle).insert(handle, session);
         }
         output.put(narrow(handle)?)
     }
@@ -124,7 +126,7 @@ impl Module {
         let handle = widen(handle);
         let removed = {
             let _fork_guard = state::block_forks();
-            write(&self.shard(handle).0).remove(&handle)
+            write(&self.shard(handle).by_handle).remove(&handle)
         };
 
         let session = removed.ok_or_else(|| self.invalid_session(handle))?;
@@ -143,7 +145,7 @@ impl Module {
         for shard in &self.sessions {
             let closed: Vec<_> = {
                 let _fork_guard = state::block_forks();
-                write(&shard.0).extract_if(|_, session| Arc::ptr_eq(session.slot(), slot)).collect()
+                write(&shard.by_handle).extract_if(|_, session| Arc::ptr_eq(session.slot(), slot)).collect()
             };
 
             for (handle, session) in closed {
@@ -201,12 +203,12 @@ impl Module {
         for (parent_shard, child_shard) in parent.sessions.iter().zip(&child.sessions) {
             // A shard that was locked during the fork stays locked forever in the child, so its sessions
             // aren't inherited.
-            let Ok(parent_sessions) = parent_shard.0.try_read() else { continue };
+            let Ok(parent_sessions) = parent_shard.by_handle.try_read() else { continue };
             let sessions = parent_sessions.iter().filter_map(|(handle, session)| {
                 let slot = child.slots().get(session.slot().index())?;
                 Some((*handle, Arc::new(session.for_forked_child(slot)?)))
             });
-            write(&child_shard.0).extend(sessions);
+            write(&child_shard.by_handle).extend(sessions);
         }
         child
     }
@@ -224,7 +226,7 @@ impl Module {
             let number = next_session_number();
             let handle = if IS_NARROW { number & u64::from(u32::MAX) } else { number };
             let has_wrapped = handle != number;
-            if !has_wrapped || (handle != 0 && !read(&self.shard(handle).0).contains_key(&handle)) {
+            if !has_wrapped || (handle != 0 && !read(&self.shard(handle).by_handle).contains_key(&handle)) {
                 return handle;
             }
         }

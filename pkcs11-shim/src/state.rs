@@ -127,8 +127,8 @@ pub(crate) fn initialize(
         trace_file::set_up();
     }
 
-    // Creating the module reads files, so no lock may be held. If several threads race, the first to take
-    // `replace_lock` wins.
+    // No lock is held while the module is created, because that reads files. If several threads race, the
+    // first to take `replace_lock` below wins.
     let module = Module::new(config_path)?;
     // Open the log and the recording now, because a forked worker may lose the permission to open them.
     hold_output_files();

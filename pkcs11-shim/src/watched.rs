@@ -111,7 +111,8 @@ impl<'a> WatchedCall<'a> {
         let function = self.call.function();
         let can_have_fault =
             self.slot.is_some() || (function.scope() == function::Scope::Module && !function.is_local());
-        // Fault plans don't count a length query as a separate call, so it gets no verdict either.
+        // Only a call that can have a fault needs the daemon's decision on one. A query for the output's
+        // length can't: fault plans count it and the call that follows as one call.
         if !can_have_fault || self.call.is_length_query() {
             return Some(CallQuery::Context);
         }
@@ -142,7 +143,7 @@ impl<'a> WatchedCall<'a> {
             // Closing fails only if another thread has already closed the session.
             let _ = module.close_session(narrow(session.handle())?);
         } else if error.message == NEEDS_REINITIALIZATION || error.message == HANDLES_CHANGED {
-            // A new random offset makes all handles of token objects invalid.
+            // The application's handles of token objects include an offset. Changing it invalidates them all.
             slot.rotation.randomize();
         }
         Ok(())
@@ -257,8 +258,8 @@ impl<'a> WatchedCall<'a> {
             } else if let Ok(key) = session.slot().cluster_handle(key) {
                 cluster_key = Some(key);
             } else {
-                // The handle is invalid. Request no verdict, so that the function's body reports that error
-                // and no fault hides it.
+                // The handle is invalid. `CallQuery::Context` never triggers a fault, so the function's body
+                // runs and reports that error.
                 query = CallQuery::Context;
             }
         }
@@ -285,7 +286,8 @@ impl<'a> WatchedCall<'a> {
             session.had_fault.store(context.fault.is_some(), Ordering::Relaxed);
         }
         self.has_restarted |= response.has_restarted;
-        // If several daemons demand an unusual result, the first one wins.
+        // A fault plan can demand an unusual result, such as one object per `C_FindObjects`. If several
+        // daemons do so, the first one wins.
         DEMANDED_RESULT.set(DEMANDED_RESULT.get().or(response.answer));
 
         response.failure.map_or(Ok(()), Err)

@@ -61,7 +61,8 @@ impl Connection {
     pub(crate) fn log_in(&self, pin: &[u8]) -> Result<()> {
         let (user, password) = split_pin(pin, ReturnCode::PIN_INCORRECT)?;
         self.user.log_in(Login { role: Role::CryptoUser, user, password }).map_err(|error| match error {
-            // An explicit login reports a wrong password as such, which `to_java_error` wouldn't.
+            // Keep the login's own error. `to_java_error` is meant for automatic logins, and would report a
+            // wrong password as `CKR_USER_NOT_LOGGED_IN`.
             CallError::Login(error) => error,
             error => self.to_java_error(error),
         })

@@ -131,14 +131,14 @@ IQCsvrTa/ja0da5IgjayKIrBeG0f5eal35Tb/43t6bsuXQ==
 
     #[test]
     fn certificates_of_all_versions_are_read() {
-        let (ca, certificate) =
-            (Certificate::parse(&der(CA)).unwrap(), Certificate::parse(&der(VERSION_1)).unwrap());
+        let ca = Certificate::parse(&der(CA)).unwrap();
+        let certificate = Certificate::parse(&der(VERSION_1)).unwrap();
         assert_eq!(certificate.issuer, ca.issuer);
         // 21 December 2026, 12:15:28 UTC.
         assert_eq!(certificate.not_before, 1_797_855_328);
         assert!(certificate.not_after > certificate.not_before);
         assert_eq!(certificate.public_key().unwrap().key.len(), 65);
-        // What is signed is encoded as it was.
+        // `tbs`, the signed part, has exactly the bytes that it has in the original certificate.
         let original = der(VERSION_1);
         assert!(original.windows(certificate.tbs.len()).any(|part| part == certificate.tbs));
     }

@@ -146,7 +146,7 @@ impl Extras {
             // A node older than protocol 14 allows ECDH without a KDF only under the Java provider's rules,
             // so select those.
             Library::Pkcs11WithPlainEcdh if protocol < 14 => Library::Jce,
-            // A node older than protocol 15 doesn't know this option, so drop it.
+            // A node older than protocol 15 can't decode this variant, so use the plain PKCS#11 rules.
             Library::Pkcs11WithCertificates if protocol < 15 => Library::Pkcs11,
             _ => return None,
         };

@@ -24,7 +24,7 @@ mod version_3;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
-use cryptoki_sys::CK_RV;
+use cryptoki_sys::{CK_INVALID_HANDLE, CK_RV};
 use strongroom_model::{Error, Function, Result, ReturnCode};
 
 use self::numbers::narrow_code;
@@ -49,6 +49,9 @@ pub(crate) use output::{Negotiation, OutBuffer, OutBytes, OutList, OutPtr};
 /// none of their preparations. `BODY` is the closure that the runner calls. The arguments' names appear in
 /// recordings of calls, so renaming an argument changes the recording format.
 ///
+/// In an argument's type, `$(*$mutable:tt)*` matches the pointer qualifiers: none for a value, and one `*mut`
+/// for each level of indirection.
+///
 /// The body is inside an `unsafe` block, so that it can wrap the arguments in [`InBytes`], [`OutBytes`],
 /// [`InPtr`], [`OutPtr`] and templates. A mechanism argument is already wrapped. A body must only wrap the
 /// arguments and pass them on: checks and decisions belong in safe functions.
@@ -70,10 +73,13 @@ macro_rules! entry_points {
 
             // SAFETY: The wrappers' constructors require that each pointer is null or valid as PKCS#11
             // specifies, which the application guarantees. Input and output may overlap, so each function
-            // stops using its input before it writes output. `arguments` is in the function's order.
+            // stops using its input before it writes output. `Call::new` also requires `arguments` to be in
+            // the order of the function's signature, and the array is expanded from that signature.
             unsafe {
                 let function = strongroom_model::Function::$name;
+                // Turn a mechanism pointer into a `RawMechanism`. The other arguments stay as they are.
                 $(let $argument = argument!(wrap function, $argument: $type);)*
+                // Pair each argument's name with a `RawArgument`, its value tagged by its type.
                 let arguments = [$((stringify!($argument), argument!($argument: $(*$mutable)* $type))),*];
                 $crate::abi::$runner(&Call::new(function, &arguments), $body)
             }
@@ -93,7 +99,7 @@ fn with_session(call: &Call<'_>, mut body: impl FnMut(&Session) -> Result<()>) -
 fn run_in_session(call: &Call<'_>, body: &mut dyn FnMut(&Session) -> Result<()>) -> CK_RV {
     run_call(call, || {
         let module = state::module()?;
-        let handle = call.session().unwrap_or_default();
+        let handle = call.session().unwrap_or(CK_INVALID_HANDLE);
         let session = module.session(handle)?;
 
         if session.client().needs_removal_check() {
@@ -114,8 +120,9 @@ fn run_in_session(call: &Call<'_>, body: &mut dyn FnMut(&Session) -> Result<()>)
 /// Runs the body of a function that needs `C_Initialize` but takes no session. If the call concerns one slot,
 /// the body runs through that slot's device.
 fn with_module(call: &Call<'_>, mut body: impl FnMut(&Module, &Call<'_>) -> Result<()>) -> CK_RV {
-    // A cluster's daemon may have started after `C_Initialize`. Look for it now, so that its fault plan
-    // already applies to this call. Local functions are exempt from fault plans.
+    // A cluster's daemon may have started after `C_Initialize`. Look for it now, so that its fault plan (the
+    // errors that it injects for a test) already applies to this call. A function that the module handles
+    // without notifying a daemon is *local*, and no plan applies to it.
     if !call.function().is_local() {
         ignore_panic(|| {
             if let Ok(module) = state::module() {
@@ -191,7 +198,8 @@ fn return_code(result: &Result<()>) -> ReturnCode {
     result.as_ref().map_or_else(|error| error.code, |()| ReturnCode::OK)
 }
 
-/// Runs code that only observes a call. A panic in that code is logged, and doesn't change the call's result.
+/// Runs code that only observes a call, so that a panic in it doesn't change the call's result. The panic
+/// hook that [`log::set_up`] installs logs the panic's location.
 fn ignore_panic(observer: impl FnOnce()) {
     let _ = catch_unwind(AssertUnwindSafe(observer));
 }

@@ -69,11 +69,12 @@ pub(crate) fn complete_record(record: CallRecord, call: &Call<'_>, target: Optio
         && target.slot.existing_client().is_some_and(|client| client.has_forecasts())
     {
         if record.result == ReturnCode::OK {
-            // The objection to the call comes first, because AWS's library checks a call before any request.
+            // AWS's library checks a call's arguments before it sends any request. So an objection to the
+            // call goes before the objections to its requests, which are in `details`.
             objections.extend(target.slot.device_choice.forecaster.check_call(call, target).err());
             objections.extend(details.objections);
         } else {
-            // Only successful calls get a forecast.
+            // A forecast says whether CloudHSM would also accept a successful call. This call failed.
             objections.push(Objection::Unknown(NoForecast::Failed));
         }
     }

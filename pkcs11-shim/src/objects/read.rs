@@ -52,6 +52,8 @@ impl AttributeResults {
         }
     }
 
+    /// Finds the result for `kind`. The results are sorted by type, because [`get_attributes`] sorts the
+    /// types that it requests.
     fn get(&self, kind: AttributeType) -> Option<&AttributeResult> {
         let at = self.0.binary_search_by_key(&kind, |(kind, _)| *kind).ok()?;
         Some(&self.0[at].1)

@@ -214,8 +214,8 @@ impl CipherOperation {
         let has_nothing_to_do = self.has_no_data() && output_len.max == 0;
         let result = if has_nothing_to_do { Ok(Blob::new()) } else { self.finish(nodes) };
         let output = match result {
-            // A garbage collector may finalize an operation after the application has destroyed the key. The
-            // node's error is ignored if the last step has no output and nothing to check.
+            // In a language with a garbage collector, this call may come after the application has destroyed
+            // the key. The node's error is ignored if the last step has no output and nothing to check.
             Err(error) if error.code == ReturnCode::KEY_HANDLE_INVALID && self.lengths.ends_without_key() => {
                 Blob::new()
             }
@@ -263,7 +263,8 @@ impl CipherOperation {
                 self.state = State::Buffering(buffered);
                 return Ok(Blob::new());
             }
-            // The buffer would overflow, so its content starts a stream.
+            // The new data doesn't fit into the buffer. Open a stream below, and send the buffered data
+            // first.
             State::Buffering(buffered) => buffered,
             _ if self.lengths.holds_back_all_output(self.direction) && data.len() <= MAX_BUFFERED_LEN => {
                 self.state = State::Buffering(Blob::from(data));

@@ -76,7 +76,8 @@ impl MessageSigner {
             }
 
             current.check_login(nodes)?;
-            // Negotiate before adding the data, because a retry passes the same part again.
+            // Check the size of the output buffer before adding the data. After a length query or
+            // `CKR_BUFFER_TOO_SMALL`, the application passes the same data again.
             if out.negotiate_len(current.signature_len())?.is_length_query() {
                 return Ok(Progress::Continues);
             }

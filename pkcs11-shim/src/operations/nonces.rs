@@ -28,7 +28,7 @@ impl NonceGenerator {
     pub(super) fn next(&mut self, nodes: &dyn Nodes, params: &MessageParams) -> Result<Blob> {
         params.check_generator()?;
         let supplied = params.nonce()?;
-        // The free bits follow the application's fixed prefix, and are the ones to generate.
+        // The application fixes the first `fixed_bits` bits of the nonce. The remaining bits are generated.
         let free_bits = supplied.len() as u64 * 8 - params.fixed_bits;
 
         let generated = match params.generator {

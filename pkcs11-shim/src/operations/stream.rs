@@ -34,8 +34,8 @@ impl Stream {
         mut operation: Operation,
         mut rest: &[u8],
     ) -> Result<(Self, Blob)> {
-        // If the operation has no data of its own, the first chunk travels with the request that opens the
-        // stream.
+        // The request that opens the stream carries one piece of data. That is `operation.data` if the caller
+        // has buffered earlier input there, and otherwise the first chunk of `rest`.
         let mut long_data: &[u8] = &[];
         if operation.data.is_empty() {
             let (first_chunk, remainder) = rest.split_at(rest.len().min(MAX_CHUNK_LEN));

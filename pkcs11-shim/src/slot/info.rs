@@ -44,7 +44,8 @@ pub(crate) fn library_info(cryptoki: CK_VERSION) -> CK_INFO {
 /// Implements `C_GetSlotList`.
 pub(crate) fn slot_list(module: &Module, only_with_token: bool, list: OutList<CK_SLOT_ID>) -> Result<()> {
     list.check_not_null()?;
-    // The list may grow only at a count query, so that the count still holds for the call that follows.
+    // Applications call twice: for the number of slots, and then for the list. Add a slot only in the first
+    // call, so that the number still holds in the second.
     if list.is_count_query() {
         module.add_spare_slot_if_needed();
     }
@@ -69,8 +70,8 @@ pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: OutPtr<CK_SLOT_
     }
     let slot = module.slot(slot)?;
 
-    // The standard says that a slot without `CKF_REMOVABLE_DEVICE` always has a token. Some applications poll
-    // the slots that have this flag, so it's set only while the token is absent.
+    // The standard requires `CKF_REMOVABLE_DEVICE` on a slot without a token. Some applications poll the
+    // slots that have this flag, so it's set only while the token is absent.
     let presence = if slot.probe_presence() { CKF_TOKEN_PRESENT } else { CKF_REMOVABLE_DEVICE };
     // Only the `standard` profile reports a software slot. The other profiles claim to be hardware.
     let hardware = if slot.profile_settings().profile == Profile::Standard { 0 } else { CKF_HW_SLOT };

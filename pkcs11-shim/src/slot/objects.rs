@@ -116,7 +116,8 @@ impl Slot {
 
         if let Some(handles) = &self.handles {
             let owning_session = if info.token { None } else { creator };
-            // A logout destroys private session objects, and invalidates the handles that have a mark.
+            // A logout destroys private session objects. It also invalidates a private token object's handle
+            // if `mark` has changed that handle above, because each logout changes the mark.
             let ends_at_logout = info.private && (!info.token || info.handle != unmarked);
             handles.insert(info.handle, owning_session, ends_at_logout);
         }

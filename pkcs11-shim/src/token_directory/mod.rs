@@ -82,8 +82,9 @@ impl DirectorySlot {
 pub(crate) fn mode() -> Option<&'static Mode> {
     static MODE: OnceLock<Option<Mode>> = OnceLock::new();
 
-    // Forks must be blocked while the cell is set, but not while the files are read, so `get_or_init` won't
-    // do. If threads race, each reads the files, and the first result is kept.
+    // Forks are blocked while `MODE` is being set, so that no child copies it half set. With `get_or_init`,
+    // they would also be blocked while the files are read. If threads race, each reads the files, and the
+    // first result is kept.
     if MODE.get().is_none() {
         let found = Mode::detect();
         if found.is_some() {

@@ -35,7 +35,8 @@ const SPARE_HEADER: Header = Header {
 /// Programs stop searching for their token at the first error. So this reads only the header, and succeeds
 /// even if the token's daemon can't start.
 pub(crate) fn info(slot: &Slot) -> Result<CK_TOKEN_INFO> {
-    // The exception is a fault plan, which can remove the token. The request only checks that it's present.
+    // A fault plan can simulate the token's removal, which the header doesn't show. So if there is a plan,
+    // ask the daemon. The request fails if the token is absent, and its response isn't needed.
     if !slot.is_assumed_present() {
         slot.fetch_cluster_info()?;
     }
@@ -103,7 +104,7 @@ pub(crate) fn track_pin_check(slot: &Slot, role: Role, call: impl FnOnce() -> Re
     let result = call();
 
     let count_low = if role == Role::Admin { CKF_SO_PIN_COUNT_LOW } else { CKF_USER_PIN_COUNT_LOW };
-    // Write errors are ignored, so that a read-only token works without the flag.
+    // Errors in storing `count_low` are ignored, so that a login also works on a read-only token.
     let _ = match &result {
         Ok(()) => change_flags(daemon, |flags| flags & !count_low),
         Err(error) if error.code == ReturnCode::PIN_INCORRECT => {
@@ -134,8 +135,8 @@ pub(crate) fn run_with_change_warnings(
     let stamp_before = files::stamp(&overlay).ok();
     call()?;
 
-    // Warn if the overlay has changed. It's deleted when its last change is undone, and that needs no
-    // warning.
+    // Warn if the call has written the overlay, the file of changes that SoftHSM doesn't read. A missing file
+    // needs no warning: it's deleted when its last change is undone.
     if files::stamp(&overlay).is_ok_and(|stamp| Some(stamp) != stamp_before) {
         print_once(&format!(
             "the token {}: SoftHSM won't see this program's changes, which are in strongroom.changes there and apply \
@@ -187,8 +188,8 @@ fn create(slot: &Slot, directory_slot: &DirectorySlot, header: Header, request: 
         return Err(error);
     }
 
-    // A fork must not copy the cell while it's being set. Setting succeeds, because a spare slot has no
-    // header.
+    // Block forks, so that no child copies `directory_slot.header` while it's half set. Setting succeeds,
+    // because the slot has had no token, and thus no header, until now.
     let _fork_guard = state::block_forks();
     let _ = directory_slot.header.set(header);
     Ok(())
@@ -206,8 +207,8 @@ fn populate(
         .map_err(|error| print_write_error(&settings.tokens_path, &error))?;
     let config = settings.mode.client_config(&daemon)?;
 
-    // The request goes through a temporary client, so that the slot stays a spare slot if the request fails.
-    // The client's connection also keeps the daemon running until the header is written.
+    // The request goes through a temporary client, so that the slot still has no client and no token if the
+    // request fails. The client's connection also keeps the daemon running until the header is written.
     let client = Client::new(config.clone());
     client.send(request, SendOptions::default())?;
     directory.write_header(header).map_err(|error| print_write_error(&settings.tokens_path, &error))?;

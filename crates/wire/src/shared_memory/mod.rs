@@ -254,7 +254,7 @@ impl SharedMemoryChannel {
             return Ok(());
         }
 
-        // Sleep briefly on the futex first, unless the policy skips it.
+        // Sleep briefly on the futex first. `WakePolicy::NearWaker` skips this and sleeps only on the socket.
         let reader_state = self.memory.word(self.inbox, Word::Reader);
         let mut slept = Duration::ZERO;
         if self.wake_policy != WakePolicy::NearWaker {
@@ -272,8 +272,9 @@ impl SharedMemoryChannel {
         let remaining = timeout.map(|timeout| timeout.saturating_sub(slept));
         let wait_result = if self.has_message() { Ok(()) } else { wait_readable(socket(), remaining) };
 
-        // A writer that has reset the state also sends a wake byte. Consume that byte, because it would
-        // otherwise be mistaken for data or for a closed connection.
+        // A writer that wakes this side sets `reader_state` to `AWAKE`, and sends one byte through the
+        // socket. Consume that byte, because it would otherwise be mistaken for data or for a closed
+        // connection.
         let was_woken_by_writer = reader_state
             .compare_exchange(SLEEPS_ON_SOCKET, AWAKE, Ordering::SeqCst, Ordering::SeqCst)
             .is_err();

@@ -90,8 +90,8 @@ impl SharedMemoryChannel {
         match reader_state.load(Ordering::SeqCst) {
             SLEEPS_ON_FUTEX => wake(self.memory.word(self.outbox, Word::Posted)),
             SLEEPS_ON_SOCKET => {
-                // Send a wake byte only if this side is the one that resets the state. Otherwise the reader
-                // has woken up on its own, and doesn't expect the byte.
+                // Send a wake byte only if this exchange is what sets the state to `AWAKE`. Otherwise the
+                // reader has woken up on its own, and doesn't expect the byte.
                 let reset = reader_state.compare_exchange(
                     SLEEPS_ON_SOCKET,
                     AWAKE,

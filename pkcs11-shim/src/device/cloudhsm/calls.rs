@@ -39,7 +39,7 @@ pub(super) fn check_arguments(settings: ProfileSettings, call: &Call<'_>, target
         return check_open_session(settings, call);
     }
 
-    // The library has no `CKU_SO`. But if a crypto user is logged in, the call proceeds, so that it fails
+    // AWS's library has no `CKU_SO`. But if a crypto user is logged in, the call proceeds, so that it fails
     // with `CKR_USER_ANOTHER_ALREADY_LOGGED_IN` instead.
     if call.user_type() == Some(CKU_SO) && target.slot.role() != Some(Role::CryptoUser) {
         let message = "the profile cloudhsm has no CKU_SO: log in with `strongroom login --role admin`";
@@ -58,7 +58,8 @@ pub(super) fn check_arguments(settings: ProfileSettings, call: &Call<'_>, target
 }
 
 fn check_open_session(settings: ProfileSettings, call: &Call<'_>) -> Result<()> {
-    // Unlike most quirks, `SessionCallbacks` permits something that AWS's library rejects.
+    // AWS's library rejects both arguments. The switch `Quirk::SessionCallbacks` permits them, whereas most
+    // quirks add a restriction.
     if (call.has_callback() || call.has_application_pointer()) && !settings.has(Quirk::SessionCallbacks) {
         let message = "CloudHSM has no callbacks: pApplication and Notify must be NULL";
         return Err(Quirk::SessionCallbacks.refusal(ReturnCode::ARGUMENTS_BAD, message));

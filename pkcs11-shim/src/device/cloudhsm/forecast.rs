@@ -92,8 +92,8 @@ impl Forecaster {
             check_resulting_object(session, request, object)?;
         }
 
-        // An old node accepts every request that it can't check, so its acceptance proves nothing. Such a
-        // node can't report the mechanisms either, so this call makes the forecast unknown in that case.
+        // An old node accepts every dry run that it can't check, so its acceptance proves nothing. Such a
+        // node can't report the mechanisms either. `mechanisms` then fails with `Objection::Unknown`.
         self.mechanisms(session.client())?;
         dry_run.map(drop)
     }

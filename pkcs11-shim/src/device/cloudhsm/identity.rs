@@ -87,7 +87,8 @@ pub(super) fn token_flags(settings: ProfileSettings, mut flags: CK_FLAGS) -> CK_
 /// is configured as it would be for AWS, it expects what AWS's library reports instead: a fixed label if
 /// there is one slot, and each cluster's own ID (its `name`) if there are several.
 fn token_label<'a>(module: &Module, slot: &Slot, cluster: &'a ClusterInfo) -> &'a str {
-    // A configuration file in AWS's format turns this option on.
+    // A configuration file in AWS's format turns `connect_at_initialize` on, so that option serves as the
+    // sign of such a file.
     let is_configured_for_aws =
         slot.existing_client().is_some_and(|client| client.config().connect_at_initialize);
     let label_is_id = cluster.label == cluster.name

@@ -23,8 +23,8 @@ pub(super) fn check(
         check_exact_parameters(mechanism)?;
     }
 
-    // With `DrawnIv`, the HSM generates the IV, so the `pIv` of `CK_GCM_PARAMS` is an output buffer.
-    // `CK_GCM_WRAP_PARAMS` has its own fields for generating an IV, and is exempt.
+    // If the switch `Quirk::DrawnIv` is on, the HSM generates the IV, so the `pIv` of `CK_GCM_PARAMS` is an
+    // output buffer. `CK_GCM_WRAP_PARAMS` has its own fields for generating an IV, and is exempt.
     if matches!(function, Function::C_EncryptInit | Function::C_WrapKey)
         && mechanism.kind() == M::AES_GCM
         && settings.has(Quirk::DrawnIv)
@@ -55,7 +55,8 @@ fn check_exact_parameters(mechanism: RawMechanism<'_>) -> Result<()> {
 ///
 /// `CKR_MECHANISM_INVALID`, with a message that names the replacement.
 pub(crate) fn check_mechanism_type(settings: ProfileSettings, kind: M) -> Result<()> {
-    // A replacement without a quirk can't be turned off.
+    // A quirk is a switch for one behavior of CloudHSM. If the rejection has a quirk, the user can turn it
+    // off to allow the standard mechanism. With `None`, the mechanism is always rejected.
     let (replacement, quirk) = match kind {
         M::EDDSA => (M::CLOUDHSM_EDDSA, Some(Quirk::VendorEddsa)),
         M::EC_EDWARDS_KEY_PAIR_GEN => (M::EC_KEY_PAIR_GEN, Some(Quirk::VendorEddsa)),

@@ -18,8 +18,8 @@ impl Startup {
     pub(crate) fn probe(client: &Client) -> Self {
         let config = client.config();
         let mut expected = config.local_profile();
-        // A configuration file in AWS's format sets this option, so assume the `cloudhsm` profile until a
-        // node reports the actual one.
+        // `connect_at_initialize` suggests a configuration file in AWS's format, which sets that option. In
+        // that case, assume the `cloudhsm` profile until a node reports the actual one.
         if config.connect_at_initialize && expected.profile != Profile::CloudHsm {
             expected = ProfileSettings::of(Profile::CloudHsm);
         }

@@ -123,9 +123,9 @@ impl Device for SoftHsm {
         if self.is_strict(session.slot()) {
             strict::check_request(session, request)?;
 
-            // Two kinds of requests bypass the twin. The nodes already return SoftHSM's exact attribute
-            // values. And the twin describes what SoftHSM does for a normal user, which doesn't hold for the
-            // security officer.
+            // Two kinds of requests bypass the twin, which replays SoftHSM's recorded behavior. Attribute
+            // reads do, because the nodes already return SoftHSM's exact values. The security officer's
+            // requests do, because the twin describes only what SoftHSM does for a normal user.
             if matches!(request, Request::GetAttributes { .. }) || session.slot().role() == Some(Role::Admin)
             {
                 let mut reply = session.send_without_device(request, options)?;
@@ -176,8 +176,8 @@ impl SoftHsm {
             return false;
         }
 
-        // Post-quantum mechanisms are hidden by default too. Test suites treat them as the sign of a newer
-        // SoftHSM, and then need keys that their setup hasn't created.
+        // Like `RECENT_MECHANISMS`, post-quantum mechanisms are hidden by default. Test suites treat them as
+        // the sign of a newer SoftHSM, and then need keys that their setup hasn't created.
         let is_post_quantum = kind.spec().is_some_and(|spec| {
             matches!(
                 spec.algorithm.family(),

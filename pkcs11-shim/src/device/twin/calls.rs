@@ -31,7 +31,8 @@ impl CheckedCall<'_> {
     /// Runs the body of an entry point, unless the twin rejects the call.
     pub(super) fn run(&self, body: Body<'_>) -> Result<()> {
         let function = self.call.function();
-        // The device doesn't have this function, but applications may depend on it, so skip the twin.
+        // The imitated device is of PKCS#11 2.x and lacks this function. But an application that has received
+        // a version 3 interface may depend on it, so run it without checks.
         if is_required_by_version_3(function) && self.device.has_version_2() {
             return body();
         }
@@ -77,8 +78,9 @@ impl CheckedCall<'_> {
         let subject = Subject::Use(operation, mechanism.kind());
         let rejections = self.check_start(operation, mechanism);
 
-        // A message-based operation stays active after an error, so deferring a rejection to its first
-        // message would let all later messages pass.
+        // Some devices accept the `Init` call and fail only the next one, so such a rejection is deferred.
+        // But a message-based operation stays active after an error: only its first message would fail, and
+        // all later ones would pass. Its rejections therefore apply at once.
         let can_defer = function.stage() == Stage::Init && !function.is_for_messages();
         let (deferred, immediate): (Vec<_>, Vec<_>) =
             rejections.into_iter().partition(|rejection| rejection.is_after_init && can_defer);
@@ -106,8 +108,9 @@ impl CheckedCall<'_> {
 
         let is_init = self.call.function().stage() == Stage::Init;
         if is_init && operation.uses_key() && self.is_in_situation(Keyword::DuringSearch) {
-            // The probe starts only a digest during a search, because a digest needs no key. Its answer for
-            // `C_DigestInit` therefore stands for all operations.
+            // To learn whether the real device starts operations during a search, `strongroom probe` tries
+            // only a digest, which needs no key. The result for `C_DigestInit` therefore stands for all
+            // operations.
             rejections
                 .extend(twin.rejection(Subject::Function(Function::C_DigestInit), Keyword::DuringSearch));
         }
@@ -173,7 +176,8 @@ impl CheckedCall<'_> {
         if let Ok(parsed) = mechanism.parse() {
             rejections.extend(twin.check_parameters(operation, &parsed.mechanism));
         }
-        // A `source` of 0 is lost in parsing, but some devices reject it.
+        // Some devices reject OAEP parameters whose `source` field is 0. The parsed parameters don't keep
+        // that field, so read it from the application's structure.
         if mechanism.oaep_params().is_some_and(|oaep| oaep.source == 0) {
             rejections.extend(twin.rejection(Subject::Use(operation, kind), Keyword::NoSource));
         }

@@ -49,7 +49,8 @@ impl Device for TwinDevice {
     fn describe_slot(&self, _module: &Module, _slot: &Slot, info: &mut CK_SLOT_INFO) {
         info.flags = self.with_flag(info.flags, Keyword::Hardware, CKF_HW_SLOT);
 
-        // A slot whose token is absent must have this flag, so a twin may set the flag but never clears it.
+        // PKCS#11 requires `CKF_REMOVABLE_DEVICE` on a slot whose token is absent. So the flag is only added
+        // here, and never cleared.
         if self.token_answer(Keyword::Removable) == Some(&Answer::Bool(true)) {
             info.flags |= CKF_REMOVABLE_DEVICE;
         }
@@ -228,8 +229,8 @@ impl TwinDevice {
     }
 }
 
-/// Returns the newest PKCS#11 version among the slots' twins. Returns `None` unless every slot has a twin
-/// that states a version.
+/// Returns the newest PKCS#11 version among the slots' twins, as `(major, minor)`. Returns `None` unless
+/// every slot has a twin that states a version.
 pub(crate) fn cryptoki_version() -> Option<(u8, u8)> {
     let versions = match state::module() {
         Ok(module) => slot_versions(&module)?,
@@ -238,18 +239,18 @@ pub(crate) fn cryptoki_version() -> Option<(u8, u8)> {
     versions.into_iter().max()
 }
 
-/// Returns the version that each slot's twin states, or `None` if a slot has no such twin. SoftHSM mode's
-/// spare slot has no token yet, so it's skipped.
+/// Returns the `(major, minor)` version that each slot's twin states, or `None` if a slot has no such twin.
+/// SoftHSM mode's spare slot has no token yet, so it's skipped.
 fn slot_versions(module: &Module) -> Option<Vec<(u8, u8)>> {
     let slots = module.slots().iter().filter(|slot| !slot.is_spare());
     slots.map(|slot| stated_version(slot.device_choice.twin()?.twin.answers())).collect()
 }
 
-/// Reads the version of each cluster's twin from its file. Applications choose their interface before
-/// `C_Initialize`, when the twins aren't loaded yet.
+/// Reads the `(major, minor)` version of each cluster's twin from its file. Applications choose their
+/// interface before `C_Initialize`, when the twins aren't loaded yet.
 fn configured_versions() -> Option<Vec<(u8, u8)>> {
-    // In SoftHSM mode, the slots don't come from the configuration. So it's consulted only under
-    // `strongroom run` or `explore`, which set this variable.
+    // In SoftHSM mode, the slots come from the token directory. The configuration is then read only under
+    // `strongroom run` or `explore`, which set `RUN_VARIABLE`.
     if token_directory::is_enabled() && process_log::variable(RUN_VARIABLE).is_none() {
         return None;
     }
@@ -263,6 +264,7 @@ fn configured_versions() -> Option<Vec<(u8, u8)>> {
     Some(versions)
 }
 
+/// Returns the PKCS#11 version in a twin's answers, as `(major, minor)`.
 fn stated_version(answers: &Answers) -> Option<(u8, u8)> {
     match answers.get(Subject::Token, Keyword::Cryptoki) {
         Some(&Answer::Version(major, minor)) => Some((major, minor)),

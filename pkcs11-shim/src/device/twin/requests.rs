@@ -200,7 +200,8 @@ impl TwinDevice {
             Some(Reading::Rejected(rejection)) => rejection,
         };
 
-        // In report mode, `enforce` only logs the rejection, and the cluster's result is returned unchanged.
+        // If the twin is set to only report rejections, `enforce` logs this one and succeeds. The cluster's
+        // result then stays unchanged.
         let Err(error) = self.enforce([rejection]) else { return Ok(()) };
         // A sensitive or missing attribute affects only its own result. Any other code fails the whole call.
         *result = match rejection.code {

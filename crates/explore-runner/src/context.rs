@@ -125,7 +125,8 @@ impl Context {
     pub(crate) fn argv_for(&self, test: Option<&str>) -> Vec<OsString> {
         let Some((test, template)) = test.zip(self.options.test.as_ref()) else { return self.argv.clone() };
 
-        // The test's name is quoted here, so any quotes that the user put around the placeholder are removed.
+        // The test's name replaces `{}` and is quoted here, so any quotes that the user put around `{}` are
+        // removed.
         let template = template.replace("'{}'", "{}").replace("\"{}\"", "{}");
         job::shell_argv(&template.replace("{}", &quoted_path(test)))
     }

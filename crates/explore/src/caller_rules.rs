@@ -74,12 +74,14 @@ struct FoundObjects {
 impl Rule {
     /// Returns the rule's identifier in the output of `strongroom trace summary`.
     pub const fn code(self) -> &'static str {
-        self.code_and_correction().0
+        let (code, _) = self.code_and_correction();
+        code
     }
 
     /// Returns a message that explains how to follow the rule, and cites the section of the standard.
     pub const fn correction(self) -> &'static str {
-        self.code_and_correction().1
+        let (_, correction) = self.code_and_correction();
+        correction
     }
 
     const fn code_and_correction(self) -> (&'static str, &'static str) {

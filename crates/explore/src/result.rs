@@ -45,12 +45,14 @@ impl RunResult {
 
     /// Returns the name that appears in reports, and in the user's list of accepted findings.
     pub const fn name(self) -> &'static str {
-        self.name_and_meaning().0
+        let (name, _) = self.name_and_meaning();
+        name
     }
 
     /// Returns a lowercase clause that explains the result to the user.
     pub const fn meaning(self) -> &'static str {
-        self.name_and_meaning().1
+        let (_, meaning) = self.name_and_meaning();
+        meaning
     }
 
     const fn name_and_meaning(self) -> (&'static str, &'static str) {

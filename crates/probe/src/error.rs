@@ -22,6 +22,7 @@ pub enum ProbeError {
     Call(String, ReturnCode),
     #[error("the module has no initialized token; check its configuration")]
     NoToken,
+    /// Holds the list of tokens to choose from.
     #[error("--token must name exactly one of the module's tokens, by its label or serial number: {0}")]
     AmbiguousToken(String),
 
@@ -64,6 +65,7 @@ pub enum ProbeError {
     ForeignHandle,
     #[error("the probe's object {0} can't be deleted ({1}); delete it with the device's own tools")]
     Undeletable(String, ReturnCode),
+    /// Holds the object's label.
     #[error(
         "the probe's object {0} is still there after C_DestroyObject; delete it with the device's own tools"
     )]
@@ -72,6 +74,7 @@ pub enum ProbeError {
     // Failures of the child process, and context for other errors
     #[error("the module crashed ({0})")]
     Crash(String),
+    /// Holds the time limit in seconds.
     #[error("the module didn't return within the --timeout of {0} s")]
     Timeout(u64),
     /// An error, and the step or question during which it occurred.

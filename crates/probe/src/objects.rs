@@ -215,7 +215,8 @@ impl Prober<'_> {
             for templates in self.candidate_templates(origin, kind, &extra) {
                 let Err(code) = self.create(creation, &templates) else { return Ok(templates) };
 
-                // The first rejection never ends the search, but its code is the one to report.
+                // Always report the code of the first rejection. Stop early if a later rejection has a code
+                // that no other template would avoid.
                 match first_code {
                     None => first_code = Some(code),
                     Some(first_code) if TEMPLATE_INDEPENDENT_CODES.contains(&code) => return Err(first_code),

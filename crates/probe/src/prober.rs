@@ -153,7 +153,8 @@ impl<'m> Prober<'m> {
         self.health_check = Some(self.create_first_object()?);
         let keeps_labels = self.own_objects.iter().any(OwnObject::is_labeled);
 
-        // Replacing the session closes the old one. The first object survives that only if it was stored.
+        // Replacing the session closes the old one. The object that was just created survives that only if
+        // the device stored it on the token.
         self.session = self.token.open().map_err(ProbeError::Unhealthy)?;
         let is_stored = self.delete_survivors(0)? > 0;
 

@@ -47,6 +47,7 @@ pub enum LineError {
     MissingSubject(String),
     #[error("{} isn't a valid value for {name}", quote(.value))]
     InvalidSetting { name: String, value: String },
+    /// Holds the format number that the file declares.
     #[error("format {0} is newer than format {FORMAT}, which this version reads; upgrade Strongroom")]
     NewerFormat(u32),
 

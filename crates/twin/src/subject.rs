@@ -63,8 +63,8 @@ impl Subject {
             ["mechanisms"] => Some(Self::Mechanisms),
             [name] => Function::named(name).filter(|function| involves_slot(*function)).map(Self::Function),
             ["size", "generate", kind] => {
-                // A key pair may be named without a suffix, as in `rsa`. Every spelling selects the public
-                // key.
+                // A key pair may be named without a suffix, as in `rsa`. With any suffix or none, the subject
+                // is the public key, whose template determines the size.
                 let kind = Kind::parse(kind).or_else(|| Kind::parse(&format!("{kind}-public")))?;
                 Some(Self::Size(Origin::Generate, kind.generated()[0]))
             }

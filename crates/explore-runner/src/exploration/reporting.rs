@@ -158,7 +158,8 @@ impl Exploration<'_> {
 /// Returns an error if a report has no findings only because its faults didn't fire. Such a report would look
 /// like a success.
 pub(super) fn check_faults_fired(context: &Context, report: &Report) -> Result<(), RunnerError> {
-    // With `--failed`, a plan that remains without a cancellation is one whose fault didn't fire.
+    // With `--failed`, `report.left` also lists the plans whose faults didn't fire. Unless the exploration
+    // was canceled, it lists no others.
     if context.options.previous.is_some()
         && let Some(plan) = report.left.first()
         && report.counts.findings == 0

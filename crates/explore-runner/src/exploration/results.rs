@@ -45,8 +45,8 @@ impl Results {
 
     /// Reports whether a plan is likely to run into a deadlock that is already confirmed.
     pub(super) fn expects_deadlock(&self, plan: &Plan, has_server: bool) -> bool {
-        // A command's outage lasts until the end of the run. So wherever it starts, it can also hit the call
-        // that causes the deadlock.
+        // Without a server, an outage lasts until the end of the run. So wherever it starts, it can also hit
+        // the call that causes the deadlock.
         let reaches_all_calls = plan.failure.spec().is_outage() && !has_server;
 
         self.examples.values().any(|(index, _)| {

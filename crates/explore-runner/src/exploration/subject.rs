@@ -55,7 +55,8 @@ impl Subject {
         };
         let second_run = match plan {
             None => SecondRunPolicy::Never,
-            // This command always fails after a successful run, so a second run would prove nothing then.
+            // Even without a fault, this command fails if it runs again after a success. A second run is
+            // therefore only informative after a failure.
             Some(_) if baseline.fails_second_run => SecondRunPolicy::AfterFailure,
             Some(_) => SecondRunPolicy::AfterFailureOrTokenChange,
         };

@@ -126,7 +126,8 @@ fn read_child(entry: &fs::DirEntry, parent_pid: &str) -> Option<ChildProcess> {
 
     // The format is "pid (name) state parent ..." (proc_pid_stat(5)). The name can contain any character,
     // including a parenthesis, so it ends at the last one.
-    let (name, rest) = stat.split_once('(')?.1.rsplit_once(')')?;
+    let (_, after_pid) = stat.split_once('(')?;
+    let (name, rest) = after_pid.rsplit_once(')')?;
     let mut fields = rest.split_whitespace();
     let state = fields.next()?;
     if fields.next()? != parent_pid {

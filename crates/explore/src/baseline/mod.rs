@@ -170,8 +170,9 @@ impl Baseline {
         add_broken_rules(&mut self.broken_rules, RuleChecker::check(recording));
 
         let success_counts = recording.count_by_function(RecordedCall::is_ok);
-        // A server's totals vary with the number of requests, which says nothing about a single request. So
-        // its products aren't marked as varying, and `self.requests` counts them for each request instead.
+        // A *product* is what a call obtains, such as a signature. A server's totals vary with the number of
+        // requests, so its products aren't marked as varying. `self.requests` counts them for each request
+        // instead.
         if self.server.is_none() {
             for function in success_counts.keys().chain(self.success_counts.keys()) {
                 if success_counts.get(function) != self.success_counts.get(function) {

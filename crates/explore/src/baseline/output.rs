@@ -158,8 +158,8 @@ impl ExpectedOutput {
         }
 
         let printed_exact: Vec<String> = printed.iter().map(|line| mask_times(line)).collect();
-        // Mentioning a retry can change or add lines, but doesn't remove any. So shorter output is compared
-        // strictly.
+        // Tolerance is meant for a program that reports a retry, which can change or add lines but removes
+        // none. So shorter output is compared strictly.
         let is_tolerant = strictness == Strictness::Tolerant && printed.len() >= self.lines.len();
         let missing = if is_tolerant {
             self.lines_with_missing_data(&program.stdout)

@@ -55,7 +55,7 @@ impl ExpectedRequests {
     }
 
     pub(crate) fn is_background(&self, call: &RecordedCall) -> bool {
-        // The first test only saves building the call's site, which is a string.
+        // `is_empty` is only a shortcut: it avoids building the string that `site` returns.
         !self.background_sites.is_empty() && self.background_sites.contains(&call.site())
     }
 

@@ -29,7 +29,7 @@ impl Sites {
         let mut completions = BTreeMap::new();
         let mut inner_completions = BTreeMap::new();
 
-        // The first call from each site determines the site's completion.
+        // Only the first call from each site is kept, in the form of the call that completes its operation.
         for (call, completion) in recording.calls.iter().zip(find_completions(recording)) {
             let site = call.site();
             if completions.contains_key(&site) {

@@ -202,7 +202,7 @@ pub(super) const PARALLEL: FailureSpec = FailureSpec {
     effect: Effect::Load(Load::Parallel),
     span: Span::Run,
     loss: None,
-    // The evaluator still reports a finding if the calls show a race.
+    // Although a clean error is allowed, the evaluator reports a finding if the calls show a race.
     clean_error: CleanError::Allowed,
     hidden_by: None,
     pkcs11: never,

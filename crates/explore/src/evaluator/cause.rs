@@ -157,7 +157,8 @@ impl Evaluator<'_> {
 
     fn identify(&self, diagnosis: &Diagnosis<'_>) -> Identity {
         let Diagnosis { mistake, location, .. } = diagnosis;
-        // A missing reconnect has no line numbers, so its key is refined by the state that was lost instead.
+        // The key refines the ID, normally by line numbers. `NoReconnect` has none, so its key names what the
+        // fault made the program lose instead.
         let variant = if *mistake == Mistake::NoReconnect { self.fault_spec.loss_description() } else { "" };
 
         let id = hash_id(*mistake, &location.name);
@@ -330,7 +331,8 @@ impl Evaluator<'_> {
             _ => "leaves its work half done after",
         };
         let mut diagnosis = self.blame_call(Mistake::NoRollback, title_prefix, change);
-        // The suffix separates this ID from that of a failure of the same call.
+        // The finding's ID is a hash of the location. The suffix keeps it apart from the ID of a finding in
+        // which the same call failed.
         diagnosis.location.append(" done");
         Diagnosis { call: culprit, ..diagnosis }
     }

@@ -31,7 +31,7 @@ impl Evaluator<'_> {
         // Violations of PKCS#11's rules for callers normally become hints. If `parallel` has a finding, they
         // help to explain it, so they are listed with the finding instead.
         let broken_rules = RuleChecker::check_with_delays(&self.run.recording, self.run.fault_line);
-        if load == Load::Parallel && verdict.rule.is_some() {
+        if load == Load::Parallel && verdict.is_pending_finding() {
             verdict.differences.extend(broken_rules.iter().map(ToString::to_string));
         } else {
             verdict.broken_rules = broken_rules;
@@ -191,8 +191,8 @@ impl Evaluator<'_> {
 
     /// Returns another thread's `C_Logout`, if that call explains why `loser` lost a race.
     fn interfering_logout(&self, loser: &RecordedCall) -> Option<&RecordedCall> {
-        // A logout also hides private keys, so it can explain an invalid handle or an empty search, too. A
-        // loser that succeeded is an empty search.
+        // A logout also hides private keys, so it can explain an invalid handle or an empty search, too.
+        // `is_ok` detects the empty search, the only successful call that counts as losing a race.
         let fits_logout =
             loser.result == "CKR_USER_NOT_LOGGED_IN" || loser.is_ok() || loser.has_invalid_object_handle();
         if !fits_logout {

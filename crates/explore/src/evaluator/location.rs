@@ -81,7 +81,8 @@ impl Evaluator<'_> {
     ) -> Location {
         let Some(call) = call else { return Location::named(&self.plan.function) };
 
-        // The name depends on the baseline's other calls, so compute their places, too.
+        // A location's name must tell the call apart from the baseline's other calls, so compute their
+        // places, too.
         let sites = &self.baseline.sites;
         let [(whole, all_places), (inner, all_inner_places)] = [Depth::Whole, Depth::Inner].map(|depth| {
             let all: Vec<_> = sites.completions(depth).map(|other| place_of(other, depth)).collect();

@@ -4,6 +4,10 @@
 //! determines the run's result. Each `detect_` method is one rule. Then `cause.rs` attributes a bad result to
 //! a mistake in the program, which makes the run a *finding*.
 //!
+//! A `rule` field or a `_RULE` constant is a label for what a rule found, such as `a file is short`. One
+//! `detect_` method can use several labels. [`BrokenRule`] is unrelated: it's about PKCS#11's rules for
+//! callers.
+//!
 //! A false alarm costs more trust than a missed bug, so a rule only matches behavior that no correct program
 //! would show.
 
@@ -73,8 +77,8 @@ pub struct Verdict {
     pub reason: String,
     /// The mistake in the program, if the run is a finding.
     pub cause: Option<Cause>,
-    /// The name of the rule that made the run a finding. It only links the two steps of the evaluation:
-    /// [`Evaluator::add_cause`] takes it, and sets `cause` instead.
+    /// The [`Difference::rule`] that makes the run a finding, or `None` if it isn't one. It only links the
+    /// two steps of the evaluation: [`Evaluator::add_cause`] takes it, and sets `cause` instead.
     rule: Option<String>,
     /// Whether the program lost its login and tried to restore it.
     pub(crate) reconnects: bool,
@@ -120,7 +124,8 @@ pub fn evaluate(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Exp
         None => evaluator.evaluate_command(expect),
     };
 
-    // If the program's behavior may be a design choice, every bad result except a crash becomes a hint.
+    // If the program's behavior may be a design choice, a bad result becomes a hint. A crash remains a
+    // finding, and the other three results below aren't findings to begin with.
     if let CleanError::DesignChoice(hint) = evaluator.fault_spec.clean_error
         && !matches!(
             verdict.result,
@@ -132,7 +137,7 @@ pub fn evaluate(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Exp
     }
 
     // Without a finding, the run only counts as a pass if the fault's effect could be observed.
-    if verdict.rule.is_none()
+    if !verdict.is_pending_finding()
         && let Some(unobserved) = evaluator.detect_unobserved_effect()
     {
         return unobserved;
@@ -157,11 +162,16 @@ pub fn has_missed_caller(plan: &Plan, run: &Observation, baseline: &Recording) -
 impl Verdict {
     /// Returns a verdict for a run that isn't a finding.
     pub fn harmless(result: RunResult, reason: String) -> Self {
+        Self::new(result, reason, None)
+    }
+
+    /// Returns a verdict without further details. It's a finding if it has a `rule`.
+    fn new(result: RunResult, reason: String, rule: Option<String>) -> Self {
         Self {
             result,
             reason,
             cause: None,
-            rule: None,
+            rule,
             has_recurring_code: false,
             reconnects: false,
             is_uncertain: false,
@@ -181,11 +191,7 @@ impl Verdict {
     /// Returns a finding whose reason is `prefix` followed by the text of the difference.
     fn finding_with_prefix(result: RunResult, prefix: &str, difference: Difference) -> Self {
         let reason = format!("{prefix}{}", difference.text);
-        Self {
-            rule: Some(difference.rule),
-            is_uncertain: difference.is_uncertain,
-            ..Self::harmless(result, reason)
-        }
+        Self { is_uncertain: difference.is_uncertain, ..Self::new(result, reason, Some(difference.rule)) }
     }
 
     /// Returns a finding that is based on the first difference, or `None` if there are no differences.
@@ -193,6 +199,11 @@ impl Verdict {
         let mut differences = differences.into_iter();
         let finding = Self::finding_with_prefix(result, prefix, differences.next()?);
         Some(Self { differences: differences.map(|difference| difference.text).collect(), ..finding })
+    }
+
+    /// Reports whether the run is a finding that [`Evaluator::add_cause`] has yet to give a cause.
+    fn is_pending_finding(&self) -> bool {
+        self.rule.is_some()
     }
 
     /// Ranks the run among the runs that have the same cause and result. Reports show the run with the
@@ -404,6 +415,7 @@ impl Evaluator<'_> {
             (CleanError::Suspicious(hint), Expect::Clean) => {
                 return Verdict { hint: Some(RunHint::new(self.plan.failure.name(), hint)), ..verdict };
             }
+            // These plans inject no error, only a load or a valid but unusual response.
             (CleanError::Finding, _) => ", although no call has failed",
             (_, Expect::Success) if self.run.server.is_some() => ", despite --expect success",
             (_, Expect::Success) => ", but --expect success requires 0",

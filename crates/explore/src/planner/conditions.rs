@@ -9,7 +9,7 @@ use std::collections::{BTreeSet, HashMap};
 use crate::recording::{RecordedCall, Recording, is_multithreaded};
 
 /// Recordings truncate long key labels, so a fault can only select labels below this length.
-const MAX_LABEL_LEN: usize = 60;
+const LABEL_LEN_LIMIT: usize = 60;
 
 /// The conditions that faults use in addition to the function and `nth`.
 #[derive(Debug, Default)]
@@ -24,24 +24,30 @@ pub(super) struct Conditions<'a> {
 /// The values of the conditions for one call. `None` means that the fault doesn't have the condition.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Selector<'a> {
-    /// The values of the `process` and `session` conditions, in that order.
-    session: Option<(u64, u64)>,
+    session: Option<SessionSelector>,
     mechanism: Option<&'a str>,
     key: Option<&'a str>,
 }
 
-/// The two numbers of a call, both counted from 1.
+/// The values of the `process` and `session` conditions. Sessions are numbered within their process.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct SessionSelector {
+    process: u64,
+    session: u64,
+}
+
+/// The two numbers of a call, both counted from 1. Each cluster counts its calls separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct CallNumbers {
-    /// The call's number among all calls of its function. Reports show this number.
+    /// The call's number among its cluster's calls of the same function. Reports show this number.
     pub(super) among_function: usize,
-    /// The call's number among the calls that meet the same conditions. This is the fault's `nth`.
+    /// The call's number among those that also meet the same conditions. This is the fault's `nth`.
     pub(super) among_selected: usize,
 }
 
 impl<'a> Conditions<'a> {
     /// Chooses the conditions that are stable across the `baselines`, the recordings of the runs without a
-    /// fault.
+    /// fault. Panics if `baselines` is empty.
     pub(super) fn new(baselines: &'a [Recording]) -> Self {
         let first = &baselines[0];
         let is_multithreaded = is_multithreaded(first.targets());
@@ -64,7 +70,7 @@ impl<'a> Conditions<'a> {
         let selector = self.selector(call);
         let mut toml = String::new();
 
-        if let Some((process, session)) = selector.session {
+        if let Some(SessionSelector { process, session }) = selector.session {
             toml += &format!("process = {process}\nsession = {session}\n");
         }
         if let Some(mechanism) = selector.mechanism {
@@ -77,8 +83,10 @@ impl<'a> Conditions<'a> {
     }
 
     fn selector<'c>(&self, call: &'c RecordedCall) -> Selector<'c> {
+        let numbers = if self.uses_session { call.process_number.zip(call.session_number) } else { None };
         Selector {
-            session: if self.uses_session { call.process_number.zip(call.session_number) } else { None },
+            session: numbers.map(|(process, session)| SessionSelector { process, session }),
+            // A fault's `mechanism` must name a PKCS#11 mechanism, and those names start with `CKM_`.
             mechanism: call
                 .mechanism
                 .as_deref()
@@ -132,7 +140,7 @@ fn matching_selectors<'c>(call: &'c RecordedCall, selector: Selector<'c>) -> BTr
 /// Returns the key labels in a recording that a fault can select.
 fn key_labels(recording: &Recording) -> BTreeSet<&str> {
     let labels = recording.targets().filter_map(|call| call.key.as_deref());
-    labels.filter(|label| (1..MAX_LABEL_LEN).contains(&label.len())).collect()
+    labels.filter(|label| (1..LABEL_LEN_LIMIT).contains(&label.len())).collect()
 }
 
 #[cfg(test)]

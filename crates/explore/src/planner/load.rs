@@ -30,7 +30,8 @@ pub(super) fn plan<'a>(
     // A server's startup is skipped, because the load only starts after its first request.
     let calls: Vec<_> = recording.targets().filter(|call| call.offset >= recording.ready_at).collect();
 
-    // Reports list every plan under a call, so use the last of the calls with the most important function.
+    // A load targets no single call, but reports list every plan under one. Use the last call of the most
+    // important function.
     let selected = calls.iter().rev().filter(|call| selection.includes_function(&call.function));
     let reported_call = *selected.min_by_key(|call| functions::priority(&call.function))?;
 

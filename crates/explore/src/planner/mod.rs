@@ -239,8 +239,8 @@ impl<'a> Planner<'a> {
         let mut plans = Plans { exceeds_limit: self.exceeds_limit(), ..Plans::default() };
         plans.spare.extend(self.spare.drain(..).map(|(_, plan)| plan));
 
-        // The first few calls become samples. Return codes for all other calls are optional, unless the user
-        // has requested them.
+        // Only the first few calls, the *samples*, must be tried with several return codes. For all other
+        // calls these plans are optional, unless the user has requested them.
         let tries_all_codes =
             self.selection.thorough || self.selection.failures.iter().copied().any(is_sampled);
         let samples = &mut self.state.samples;
@@ -345,7 +345,8 @@ impl<'a> Planner<'a> {
             Targets::AllCalls => {
                 !is_spare && covered.insert((name_qualifier(target.call, target.test), failure))
             }
-            // Spare plans are limited to the first round, and to the failures that the user has named.
+            // Spare plans only fill leftover time. They are limited to the failures of the first round, and
+            // to those that the user has named.
             _ if is_spare => failure.round() == 1 || self.selection.failures.contains(&failure),
             Targets::EachFunction => {
                 covered.insert((target.call.function.clone(), failure)) || self.selection.thorough

@@ -34,10 +34,12 @@ const SOURCE_PREFIX: &str = "explore";
 /// The calls of a run, in the order in which they ended.
 #[derive(Clone, Debug, Default)]
 pub struct Recording {
+    /// Sorted by `offset`, because parsing appends the calls in the order of their lines.
     pub(crate) calls: Vec<RecordedCall>,
     /// The calls that a server made after its last request, in a run without a fault. They aren't in `calls`.
     pub(crate) idle_calls: Vec<RecordedCall>,
-    /// The names of the tests that a test kit reported, each with the index of the test's first call.
+    /// The index of the first call and the name of each test that a test kit reported. Parsing appends the
+    /// tests in order, so they are sorted by that index.
     pub(crate) tests: Vec<(usize, String)>,
     /// The processes that are known to have exited with a nonzero exit code.
     pub failed_processes: HashSet<u64>,
@@ -259,6 +261,7 @@ impl Recording {
 
     /// Returns the name of the test that made the call with this index.
     pub(crate) fn test_of(&self, call_index: usize) -> Option<&str> {
+        // `tests` is sorted by the index of each test's first call.
         let started = self.tests.partition_point(|(first_call, _)| *first_call <= call_index);
         self.tests[..started].last().map(|(_, name)| name.as_str())
     }
@@ -300,6 +303,7 @@ impl Recording {
     }
 
     fn count_calls_before(&self, offset: u64) -> usize {
+        // `calls` is in the order of the recording's lines, so the offsets ascend.
         self.calls.partition_point(|call| call.offset < offset)
     }
 

@@ -46,7 +46,8 @@ pub(super) fn fault_clause(plan: &Plan) -> String {
         return plan.failure.meaning().to_owned();
     }
 
-    // This is the failure `error`. Its general meaning covers both PKCS#11 and AWS, so name the exact error.
+    // Only the failure named `error` gets here. Its `meaning()` covers both PKCS#11 and AWS, so name the
+    // exact error instead.
     match AwsService::of(&plan.function) {
         Some(service) => format!("every attempt of this call gets {}", service.internal),
         None => "this one call returns CKR_DEVICE_ERROR".to_owned(),

@@ -46,7 +46,8 @@ fn ask_operation(
         return;
     }
 
-    // Every baseline is a question of its own. The first that works is the starting point for the variations.
+    // Each baseline (a basic way to use the mechanism) is asked as its own question. The first that works is
+    // the starting point for the variations.
     let mut first_working = None;
     for trial in baselines {
         if ask_trial(prober, operation, trial) {
@@ -85,6 +86,7 @@ fn ask_max_length(prober: &mut Prober<'_>, operation: Operation, baseline: &Tria
 
     prober.ask(subject, Keyword::MaxData, |prober| {
         let lengths: Vec<_> = (LONG_DATA_LEN..TOO_LONG_DATA_LEN).step_by(LENGTH_STEP).collect();
+        // The bisection assumes that the device accepts every length up to its limit, and none above it.
         let accepted_count = lengths.partition_point(|length| {
             prober.try_trial(operation, &baseline.with_data_len(*length)) == Some(Answer::Ok)
         });

@@ -181,7 +181,8 @@ fn matches_value(actual: &[u8], expected: &Value) -> bool {
         Value::Bool(expected) => actual.first().is_some_and(|byte| (*byte != 0) == *expected),
         Value::Ulong(expected) => actual == expected.to_ne_bytes(),
         Value::Bytes(expected) if !expected.is_empty() => actual == expected.as_slice(),
-        // Lists, templates and placeholders for labels can't be compared, so any nonempty value matches.
+        // Lists and templates can't be compared, nor can an empty value, which stands for a label that the
+        // probe fills in. For these, any nonempty value matches.
         _ => !actual.is_empty(),
     }
 }
@@ -291,7 +292,8 @@ fn ask_hmac_type(prober: &mut Prober<'_>, origin: Origin, kind: Kind) {
         let creation = prober.creation(origin, kind)?;
         let hmac_kind = Kind { key_type: Some(KeyType::Hmac(Hash::Sha256)), ..kind };
 
-        // A rejection isn't recorded, because it adds nothing to the rejection of `plain`.
+        // Only a success is recorded. A rejection would add nothing, because the device has already rejected
+        // this kind with its usual key type.
         prober.find_templates(&creation, origin, hmac_kind).ok()?;
         Some(Answer::Ok)
     });
@@ -378,7 +380,8 @@ fn describe_value(attribute: A, value: &[u8]) -> Answer {
     match attribute.shape() {
         Some(Shape::Bool) => Answer::Bool(value[0] != 0),
         Some(Shape::Ulong) => match value.try_into().map(u64::from_ne_bytes) {
-            // A size of 0 doesn't describe the individual key, so it's recorded as a number.
+            // A size differs from key to key, so it's only recorded as `present`. The exception is 0, which
+            // can't be a key's real size.
             Ok(number) if number == 0 || !SIZE_ATTRIBUTES.contains(&attribute) => Answer::Number(number),
             _ => Answer::Present,
         },
@@ -426,8 +429,8 @@ fn recipe_with_id(prober: &mut Prober<'_>, recipe: &Recipe) -> Option<Recipe> {
         return None;
     }
 
-    // The device may have accepted only the second sample, which is shorter than the run's labels. So check
-    // that an ID of the full length works, too.
+    // The device may have accepted only a short ID, so check that one as long as the probe's labels works,
+    // too. The empty value is replaced with such a label when the object is created.
     let with_id = recipe.with(A::ID, Blob::new());
     let answer =
         prober.run_question(subject, Question::Without(A::LABEL), |prober| prober.try_recipe(&with_id));

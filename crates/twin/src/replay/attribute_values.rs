@@ -173,7 +173,8 @@ impl Twin {
     /// Returns whether the application set `value` and the device would have stored it, so that the device's
     /// default doesn't apply.
     fn stores_given_value(&self, object: &Object, attribute: A, value: &Value) -> bool {
-        // Without a provenance, any value that isn't empty is assumed to come from an application.
+        // If it's unknown who set the attribute, any value that isn't empty is assumed to come from an
+        // application.
         let was_given = object.was_given(attribute).unwrap_or(!is_empty(value));
         if !was_given {
             return false;
@@ -188,7 +189,8 @@ impl Twin {
     /// Returns whether the device's `value` replaces the cluster's for a flag that describes a key's history,
     /// such as `CKA_LOCAL`. Templates can't set these flags, so the twin can only change how they are read.
     fn overrides_history_flag(&self, object: &Object, attribute: A, value: bool) -> bool {
-        // Reporting true could vouch for a key that has been exposed, so it needs `--weak-defaults`.
+        // Reporting a flag such as `CKA_NEVER_EXTRACTABLE` as true could make an exposed key look safe, so
+        // the twin only does that with `--weak-defaults`.
         if value && !self.weak_defaults {
             return false;
         }

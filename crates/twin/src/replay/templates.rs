@@ -136,9 +136,9 @@ impl Twin {
     /// the template.
     fn matches_template(&self, rejection: Rejection, origin: Origin, template: &Attributes) -> Option<bool> {
         let is_match = match rejection.question {
-            // The probe tries only the default generator, but the device may have another for such keys. So
-            // this rejection is left to `check_mechanism`, which knows the call's mechanism. In a handwritten
-            // file, it applies to every generator.
+            // The probe tries only the usual mechanism for generating such keys, but the device may have
+            // another. So a probed rejection is left to `check_mechanism`, which knows the call's mechanism.
+            // In a handwritten file, the rejection applies to every mechanism.
             Question::PLAIN
                 if origin == Origin::Generate && rejection.code == ReturnCode::MECHANISM_INVALID =>
             {

@@ -352,9 +352,9 @@ impl Requests {
             return false;
         }
 
-        // Slow failures need a lower minimum, or the wait would take too long. A slow request without calls
-        // also can't be working through the dead sessions of a pool, which is the reason for the higher
-        // minimum.
+        // `MIN_FAILURES` lets a server fail one request for each dead session in its pool. Fewer failures are
+        // enough if waiting for that many takes too long, or if this request was slow and made no call, in
+        // which case it tried no session.
         let is_slow = now > deadline + self.times.timeout
             || (response.calls.is_empty() && now - sent_at > SUSPICIOUS_TIME);
         let min_failures = if is_slow { MIN_SLOW_FAILURES } else { MIN_FAILURES };

@@ -41,7 +41,7 @@ fn usage_table(title: &str, list: &[Usage]) -> String {
         let runs = if usage.is_untried() {
             "<span class=\"chip warn\">never tried</span>".to_owned()
         } else if usage.runs == 0 {
-            // `is_untried` is false without any run only if no fault can hit the function.
+            // Only `C_Finalize` gets here. No fault can hit it, so it doesn't count as untried.
             "<span class=\"quiet\">no plan can fail it</span>".to_owned()
         } else {
             usage.runs.to_string()

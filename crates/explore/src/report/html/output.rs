@@ -38,7 +38,7 @@ pub(super) fn comparison(faulty: &CapturedOutput, baseline: Option<&CapturedOutp
 
 /// Returns both streams of an output, without marks.
 pub(super) fn plain_output(output: &CapturedOutput) -> String {
-    // An output has no differences from itself, so the element's name is never used.
+    // Comparing the output with itself marks no line, so the tag `ins` is never used.
     marked_output(output, output, "ins")
 }
 

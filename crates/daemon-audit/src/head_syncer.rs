@@ -45,7 +45,8 @@ impl HeadSyncer {
             }
 
             self.changed.wait_for(&mut is_stopped, SYNC_DELAY);
-            // Clear the flag first, so that a record that is written during the sync schedules another sync.
+            // Clear `is_scheduled` before the sync, so that a record that is written during the sync
+            // schedules another one.
             self.is_scheduled.store(false, Ordering::Release);
 
             drop(is_stopped);

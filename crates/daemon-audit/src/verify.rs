@@ -223,7 +223,8 @@ impl<'a> Checker<'a> {
         head: StoredHead,
         later_head: Option<Head>,
     ) -> Self {
-        // The first record's sequence number and previous hash are known only if no records may be missing.
+        // If `from` is 0, the stream must start at its very first record, whose sequence number and previous
+        // hash are fixed. Otherwise it may start later, so neither is known yet.
         let (expected_sequence, previous_hash) =
             if from == 0 { (Some(0), Some(INITIAL_HASH)) } else { (None, None) };
 
@@ -247,7 +248,7 @@ impl<'a> Checker<'a> {
     /// records about earlier damage, so that a node doesn't report the same damage at each start.
     pub(super) fn for_newest_files(key: &'a ChainKey, hsm: &str, head: StoredHead) -> Self {
         let later_head = head.authentic().cloned();
-        // With the highest possible `from`, any number of earlier records may be missing.
+        // `from` is the highest sequence number at which the stream may start, so this accepts any start.
         let from = u64::MAX;
         Self { reports_earlier_damage: false, ..Self::new(key, hsm, from, &[], head, later_head) }
     }

@@ -149,8 +149,8 @@ impl ArchiveStore {
 
     /// Removes an archive from the bucket and from the local directory.
     pub(crate) fn remove(&self, id: &str) -> Result<(), BackupError> {
-        // Delete from the bucket even if the archive is still local. The daemon may have been killed between
-        // uploading the file and renaming it.
+        // A local archive may be in the bucket as well, if the daemon was killed in `move_to_bucket` right
+        // after the upload. So always delete from the bucket.
         if let Some(bucket) = &self.bucket {
             bucket.remove(id)?;
         }

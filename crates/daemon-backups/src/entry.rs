@@ -54,6 +54,7 @@ struct StoredInfo {
 /// The reasons why a backup's entry can't be read.
 #[derive(Debug, thiserror::Error)]
 pub enum EntryError {
+    /// The entry has a newer format than this version can read. Holds the number of that format.
     #[error("it has format {0}, and this version only reads formats up to {NEWEST_FORMAT}")]
     LaterFormat(u32),
     #[error("it describes another backup than the one in its name")]

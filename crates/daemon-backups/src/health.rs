@@ -53,7 +53,8 @@ impl Backups {
         let ids: BTreeSet<_> = backups.iter().map(|info| &info.id).collect();
         self.checks.lock().retain(|id, _| ids.contains(id));
 
-        // A cluster's own backups and the installation backups that are listed under it are separate series.
+        // Of the archives in the bucket, only the newest of each series is checked. Each cluster name has two
+        // series: the backups of that cluster alone, and the backups of the whole installation.
         let mut seen_series = BTreeSet::new();
         let mut result = Ok(());
         for info in backups.iter().rev().filter(|info| info.state != BackupState::PendingDeletion) {

@@ -36,7 +36,7 @@ impl Backups {
         let backups = self.list(None);
         match backups.iter().position(|info| info.id == newest_known) {
             Some(index) => self.update_inventory_from(&backups[index + 1..]),
-            // An empty ID means that the inventory knows no backup.
+            // An empty ID means that the inventory knows no backup, so all backups are new to it.
             None if newest_known.is_empty() => self.update_inventory_from(&backups),
             None => {
                 tracing::warn!("the newest backup, {newest_known}, has disappeared");
@@ -110,8 +110,8 @@ impl Backups {
 
     /// Builds an inventory of the parts that must exist according to the backups.
     fn inventory_from_backups(&self) -> Inventory {
-        // With etcd, the backups can't be used for this. They include those of other machines, whose local
-        // parts this machine never had.
+        // With etcd, the backups don't show what must exist on this machine. They include the backups of
+        // other machines, whose local data this machine never had.
         if self.uses_etcd() {
             return Inventory::default();
         }

@@ -196,8 +196,7 @@ impl Backups {
             millis: subsec_millis(now),
             reason: BackupReason::Copied,
             source: Some(original.id.clone()),
-            // This flag is the user's choice. The policy exempts all copies anyway, because they have a
-            // `source`.
+            // A copy doesn't need `never_expires`, because the policy exempts every backup with a `source`.
             never_expires: false,
             origin: None,
             // Keep the original's position in the order of backups, because the content is no newer. A
@@ -221,8 +220,8 @@ impl Backups {
             reason: BackupReason::Copied,
             source: Some(original.id.clone()),
             never_expires: false,
-            // Unlike in `copy_in_catalog`, a new number is safe. The API never restores the original's
-            // cluster from a backup that has an `origin`.
+            // A new number makes this copy the newest backup of the original's cluster. Unlike in `copy`,
+            // that is safe, because the API never restores that cluster from a backup with an `origin`.
             number: self.catalog.next_number(),
             origin: Some(origin),
             ..original
@@ -287,9 +286,9 @@ impl Backups {
         let info = cluster.info();
         let mut backups = self.list(None);
 
-        // A cluster of the CloudHSM API may have existed before under another serial number. The policy
-        // selects backups by serial number, so pass it all backups with the cluster's name under the current
-        // number.
+        // A cluster of the CloudHSM API may have existed before under another serial number, and the policy
+        // selects backups by serial number. To make the earlier backups count, give them the current serial
+        // number in this temporary list.
         if self.is_delegated(&info.name) {
             backups.retain(|backup| backup.cluster == info.name);
             for backup in &mut backups {

@@ -65,8 +65,8 @@ impl RecordSet for SharedList {
                     self.local.put(*info)?;
                 }
             }
-            // Only remove the entry from memory. The caller deletes the files, which for a deletion on this
-            // machine happens after the list is unlocked.
+            // Remove the entry only from memory, and leave the files to the caller. If this machine is
+            // deleting the backup, it removes them after it has unlocked the list.
             Change::Deleted(id) => {
                 self.local.unlist(&id);
                 self.published_ids.insert(id);
@@ -79,7 +79,8 @@ impl RecordSet for SharedList {
         let id = String::from_utf8_lossy(&write.key).into_owned();
         let value = write.value.unwrap_or_default();
 
-        // A tombstone means that another machine has deleted the backup, so remove this machine's files, too.
+        // An empty value means that another machine has deleted the backup, so remove this machine's files,
+        // too.
         if value.is_empty() {
             self.apply(Change::Deleted(id.clone()))?;
             return self.local.remove_local(&id);

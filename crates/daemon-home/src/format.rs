@@ -87,8 +87,9 @@ impl Home {
 
         let FormatFile { format, readable_since } = match serde_json::from_slice(&json) {
             Ok(file) => file,
-            // `keyring.json` also records the format. If this version can read that format, tolerate the
-            // corrupt file. Reporting the first format makes the next start rewrite it.
+            // The format file is corrupt, but `keyring.json` also records the format. Continue if this
+            // version can read that format. Returning `FIRST_FORMAT` makes the next start rewrite the format
+            // file.
             Err(_) if KeyRingFile::read(self).is_some_and(|ring| ring.format <= NEWEST_FORMAT) => {
                 return Ok(FIRST_FORMAT);
             }

@@ -182,8 +182,8 @@ impl SavedPasswords {
         match role {
             Role::Admin if user.username == UserName::first_officer() => secrets.officer = Some(user),
             Role::Admin => secrets.other_officers.push(user),
-            // If the default crypto user's wrong password was removed earlier, put the user back at the
-            // front.
+            // The first crypto user in the list is the default. If this user was the default until
+            // `discard_wrong_password` removed the entry, put the user back at the front.
             Role::CryptoUser if secrets.first_crypto_user.as_ref() == Some(&user.username) => {
                 secrets.first_crypto_user = None;
                 secrets.crypto_users.insert(0, user);

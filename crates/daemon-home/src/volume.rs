@@ -75,8 +75,8 @@ pub fn check_secret_file(path: &Path) -> Result<(), HomeError> {
 /// Returns whether a file is as private as a mounted Kubernetes Secret can be: root owns it, and only the
 /// pod's group can read it.
 pub(crate) fn is_mounted_secret(path: &Path, access: &Access) -> bool {
-    // Accept 0640 only if this process doesn't run as root. Root owns the writable file, and can make it
-    // private.
+    // Accept 0640 only if this process doesn't run as root. A process that runs as root owns the file, so it
+    // could make the file private instead.
     let has_secret_mode = access.mode == 0o440 || (access.mode == 0o640 && !access.owner.is_current());
     access.owner.id() == Some(ROOT_USER_ID) && has_secret_mode && has_private_group(path)
 }

@@ -182,7 +182,8 @@ impl<'a> Waiter<'a> {
 
             let gap = spinner.pause();
             if gap >= PREEMPTION_GAP {
-                // An interrupt or the hypervisor can also cause a gap, which mustn't extend the cooldown.
+                // Record the gap only if another thread took the core, because recorded gaps can suspend
+                // polling. An interrupt or the hypervisor can also cause a gap.
                 if was_preempted() {
                     self.activity.record_preemption(started + spinner.elapsed(), gap);
                 }

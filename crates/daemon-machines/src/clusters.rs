@@ -128,8 +128,8 @@ impl SharedStores {
             tracing::warn!("{error}");
         }
 
-        // Ignore errors. A leftover marker only makes a later cluster with this name skip some object
-        // handles.
+        // Ignore errors. If the file remains, a later cluster with this name merely leaves some object
+        // handles unused, as if it had lost objects.
         let _ = std::fs::remove_file(accepted_marker(&self.home, name));
     }
 

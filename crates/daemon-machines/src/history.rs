@@ -61,7 +61,7 @@ impl SharedStores {
             }
         }
         for name in record_store_names() {
-            if let Some(reason) = reason_to_stop(EtcdStore::check_history(self.records_parts(name)))? {
+            if let Some(reason) = reason_to_stop(EtcdStore::check_history(self.record_store_parts(name)))? {
                 stopped.add_records(name, reason);
             }
         }
@@ -80,7 +80,7 @@ impl SharedStores {
         }
 
         for name in record_store_names() {
-            EtcdStore::accept_history(self.records_parts(name))?;
+            EtcdStore::accept_history(self.record_store_parts(name))?;
         }
         files::remove(&marker).map_err(|error| HomeError::io("remove", &marker, error))?;
         Ok(())

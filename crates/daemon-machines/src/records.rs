@@ -17,9 +17,13 @@ use super::{SetupError, SharedStores};
 
 /// The name of the store with the list of backups.
 pub const BACKUPS: &str = "backups";
-/// The extension of the commit markers for these stores. A commit marker is a local file that identifies the
-/// last change that this machine has acknowledged.
-const COMMIT_MARKER_EXTENSION: &str = "records";
+/// The extension of the commit markers for the stores in etcd that this module opens. A commit marker is a
+/// local file that identifies the last change that this machine has acknowledged. For a store in etcd,
+/// [`AcknowledgedFile`] reads and writes it.
+const ETCD_MARKER_EXTENSION: &str = "records";
+/// The extension of the commit marker that [`SledStore`] keeps next to a store in the home directory. That
+/// marker is removed with its store, once the records have moved to etcd.
+const LOCAL_MARKER_EXTENSION: &str = "witness";
 
 /// A store in etcd whose records fail their integrity checks.
 pub struct DamagedRecords {
@@ -52,7 +56,8 @@ impl DamagedRecords {
 }
 
 impl SharedStores {
-    /// Opens a store that encrypts its records. `name` is [`BACKUPS`] or an [API's name](AwsApi::name).
+    /// Opens the named store in etcd, and returns a handle that encrypts and decrypts its records. `name` is
+    /// [`BACKUPS`] or an [API's name](AwsApi::name).
     pub fn records(&self, name: &'static str) -> Result<Arc<dyn Store>, StoreError> {
         Ok(Arc::new(SealedStore::new(self.open_raw_store(name)?, name, &self.records_key)))
     }
@@ -83,7 +88,8 @@ impl SharedStores {
             tracing::info!("moved {count} records from {} to etcd", local_path.display());
         }
 
-        // Do this even if the local store is gone, to finish a removal that a crash has interrupted.
+        // Run the removal even if `local_path` doesn't exist. Its first step renames the store, so a crash
+        // can leave the renamed directory and the commit marker behind.
         remove_local_store(&local_path)
             .map_err(|error| SetupError::Home(HomeError::io("remove", &local_path, error)))?;
         Ok(shared)
@@ -95,10 +101,11 @@ impl SharedStores {
         opened.iter().filter_map(|(name, store)| Some((*name, store.upgrade()?))).collect()
     }
 
-    /// Returns the arguments for opening or checking the named store.
-    pub(super) fn records_parts(&self, name: &str) -> EtcdParts {
+    /// Returns what [`EtcdStore`] needs to open or check the named store, such as the prefixes of its keys in
+    /// etcd and its commit marker on this machine.
+    pub(super) fn record_store_parts(&self, name: &str) -> EtcdParts {
         let suffix = format!("{name}/");
-        let marker_path = self.home.shared().join(name).with_extension(COMMIT_MARKER_EXTENSION);
+        let marker_path = self.home.shared().join(name).with_extension(ETCD_MARKER_EXTENSION);
 
         self.store_parts(
             self.key(keys::RECORD_STORES, suffix.as_bytes()),
@@ -109,7 +116,7 @@ impl SharedStores {
 
     /// Opens the named store without decrypting its values, and registers it as being in use.
     fn open_raw_store(&self, name: &'static str) -> Result<Arc<EtcdStore>, StoreError> {
-        let store = Arc::new(EtcdStore::open(self.records_parts(name))?);
+        let store = Arc::new(EtcdStore::open(self.record_store_parts(name))?);
         self.opened_records.lock().insert(name, Arc::downgrade(&store));
         Ok(store)
     }
@@ -122,6 +129,7 @@ pub(super) fn copy_missing(source: &dyn Store, target: &dyn Store) -> Result<usi
     let existing = target.load()?;
 
     // Compare only the keys. They contain random IDs, so two records with the same key are the same record.
+    // The binary search works because `Store::load` returns the records sorted by key.
     let writes = records
         .into_iter()
         .filter(|(key, _)| {
@@ -144,7 +152,7 @@ fn remove_local_store(path: &Path) -> io::Result<()> {
     // Rename the store first. If a crash left it in place without its commit marker, it couldn't be opened.
     let moved = path.with_extension("moved");
     ignore_not_found(strongroom_os::files::rename(path, &moved))?;
-    let commit_marker = path.with_extension("witness");
+    let commit_marker = path.with_extension(LOCAL_MARKER_EXTENSION);
     ignore_not_found(fs::remove_file(commit_marker))?;
     ignore_not_found(fs::remove_dir_all(&moved))
 }
@@ -161,7 +169,7 @@ pub(crate) fn remove_commit_markers(home: &Home) -> Result<(), HomeError> {
     let directory = home.shared();
     for entry in fs::read_dir(&directory).map_err(|error| HomeError::io("read", &directory, error))? {
         let path = entry.map_err(|error| HomeError::io("read", &directory, error))?.path();
-        if path.extension() == Some(OsStr::new(COMMIT_MARKER_EXTENSION)) {
+        if path.extension() == Some(OsStr::new(ETCD_MARKER_EXTENSION)) {
             fs::remove_file(&path).map_err(|error| HomeError::io("remove", &path, error))?;
         }
     }

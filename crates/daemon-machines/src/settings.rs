@@ -49,6 +49,7 @@ struct StoreFile {
 enum SettingsError {
     #[error("it doesn't say where etcd is ({0}): restore a copy of it")]
     Json(serde_json::Error),
+    /// The daemon's ID in the file is malformed. Holds the ID's text.
     #[error("{0:?} isn't the id of a daemon: restore a copy of the file")]
     DaemonId(String),
 }

@@ -121,7 +121,7 @@ impl Server {
             limits,
             tls,
             handler,
-            // `run` fills in the extensions, because creating them needs the runtime.
+            // This is empty until `run` replaces it, because creating the real value needs the Tokio runtime.
             header_case: Extensions::new(),
             connection_permits: Arc::new(Semaphore::new(limits.connections)),
             deferred: DeferredRequests::new(),

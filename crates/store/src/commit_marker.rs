@@ -77,7 +77,8 @@ impl CommitMarker {
             .read_to_end(&mut bytes)
             .map_err(|error| StoreError::io("read", path, error))?;
 
-        // Ignore a slot that is corrupt, or that isn't at the position where its generation is written.
+        // Even generations are written to the first slot, and odd ones to the second. Ignore a slot that
+        // breaks this rule or is corrupt.
         let newest = bytes
             .chunks(SLOT_SIZE)
             .zip(0u64..)

@@ -196,7 +196,8 @@ impl Inner {
             }
         }
 
-        // Reopening is pointless until at least the reserved space is free again.
+        // Reopening is pointless until sled has room for its background work again. With a size of 0,
+        // `check_space` requires only that room (`RESERVED_SPACE`).
         let commit_size = 0;
         disk::check_space(dir, commit_size)?;
         tracing::warn!(dir = %dir.display(), "sled's cleaner ran out of space; opening the store again");

@@ -82,8 +82,8 @@ impl FileSink {
             return false;
         }
 
-        // Give up if the stream's directory is missing, which makes both steps fail. Writing the next record
-        // recreates the directory and the head.
+        // If the stream's directory is missing, both `quarantine` and `open_private` fail. Give up then,
+        // because writing the next record recreates the directory and the head file.
         let _ = quarantine(&path);
         let Ok(head_file) = open_private(&path, IfExists::Keep) else { return false };
         state.head_file = head_file;

@@ -89,6 +89,7 @@ enum LatestVersion {
     Missing,
     /// The response had no version ID, because the bucket isn't versioned or access was denied.
     Unknown,
+    /// The ID of the latest version.
     Id(String),
 }
 

@@ -93,7 +93,8 @@ impl ConnectionHandler<'_> {
             encode(&Numbered { number: request.number, message: rejection }, &mut self.out)?;
             Some(call)
         } else {
-            // An unusual signature applies to this request only.
+            // A fault can make the node return a valid but rare kind of signature. Enable that for this
+            // request only.
             connection.choose_signatures(pending.signature);
             let result = self.execute(connection, request, Some(summary));
             connection.choose_signatures(None);
@@ -129,8 +130,8 @@ impl ConnectionHandler<'_> {
             None => {}
         }
 
-        // The node's random faults are counted here. The plan's faults were counted at the call's
-        // notification.
+        // Count only the node's random faults for the metrics. A fault of the plan was already counted when
+        // the client announced the call with `Request::Notify`.
         let cluster = &self.interceptor.cluster;
         let fault = injected.request_fault();
         match fault {
@@ -180,7 +181,8 @@ impl ConnectionHandler<'_> {
             _ => self.execute_and_record_reports(connection, request)?,
         }
 
-        // `flush` would apply the node's injected delay, from which observer requests are exempt.
+        // Use `send_replies` instead of `flush`, which would apply the node's injected delay. Faults don't
+        // apply to the requests that a client library sends for its own purposes.
         self.send_replies()?;
 
         if is_notification && self.channel.has_given_up() {
@@ -279,7 +281,8 @@ impl ConnectionHandler<'_> {
         let cost = capacity.cost(load, key_type, bits);
 
         let now = self.interceptor.queue_epoch.elapsed();
-        // An HSM can't make up for time in which it was idle.
+        // Allow no burst of requests after a pause, because an HSM can't make up for time in which it was
+        // idle.
         let burst = Duration::ZERO;
         match self.interceptor.queue.try_enqueue(now, cost, capacity.max_queue_wait(), burst) {
             QueueDecision::Accepted(wait) => {

@@ -177,7 +177,8 @@ impl ConnectionHandler<'_> {
         }
         let Some(memory_channel) = memory_channel else { return self.flush() };
 
-        // The offer bypasses `flush`, so the injected delay has to be applied here.
+        // `offer` sends the welcome message without `flush`, which normally applies the node's injected
+        // delay. So apply the delay here.
         self.wait_for_injected_delay();
         self.reader.expect_message(HELLO_TIMEOUT);
         memory_channel.offer(self.channel, &self.out, &mut self.reader)?;
@@ -349,7 +350,7 @@ impl ConnectionHandler<'_> {
     /// Builds a reply that the handler sends in place of a reply from the node.
     fn reply(&self, result: Result<Response, Error>) -> Reply {
         let revision = self.node.revision();
-        // Epoch 0 is never newer than the client's list of nodes, so the client won't fetch the list again.
+        // A client fetches the list of nodes again if a reply's `epoch` is newer than its list. 0 never is.
         Reply { revision, epoch: 0, detached: false, readiness: Readiness::Ready, result }
     }
 

@@ -163,9 +163,9 @@ impl ConnectionHandler<'_> {
         // If a `rate` fault has rejected an earlier attempt at this call, a recording should show that fault.
         let throttled_line = cluster.take_throttled(notified.session);
 
-        // A delayed reply may arrive after the client has timed out, and an event may stop this node before
-        // it replies. The client would then never learn the call's numbers, so it gets them in a first reply,
-        // and the fault is applied when it sends `CallQuery::Rest`.
+        // The client needs the ordinal numbers that identify its call (`outcome.numbers`). A delayed reply
+        // may arrive after the client has timed out, and an event may stop this node before it replies. So in
+        // those cases, send the numbers now, and apply the fault when the client sends `CallQuery::Rest`.
         let is_deferred = blocks_call(&outcome) || matches!(outcome.verdict, Verdict::Event(_));
         let decision = if is_deferred && let Some(id) = cluster.defer_outcome(self.instance, &outcome) {
             Decision { verdict: CallVerdict::Waits(id), fault_line: outcome.line, numbers: outcome.numbers }
@@ -197,7 +197,7 @@ impl ConnectionHandler<'_> {
 
     /// Applies the outcome that was deferred under `id`, unless its plan has ended in the meantime.
     fn resume_deferred_call(&self, notified: &NotifiedCall<'_>, id: u64) -> Decision {
-        // The client already has the call's numbers from the first reply.
+        // The reply that deferred the outcome has already told the client the call's ordinal numbers.
         let numbers = CallNumbers::default();
         match self.interceptor.cluster.take_deferred_outcome(self.instance, id) {
             Some(outcome) => Decision { numbers, ..self.apply_outcome(notified, outcome) },
@@ -212,7 +212,8 @@ impl ConnectionHandler<'_> {
             return Decision { verdict: CallVerdict::Begins, fault_line: None, numbers };
         };
 
-        // An event can turn out to be impossible, so the plan's event handler records it once it has started.
+        // A fault that starts an event, such as stopping a node, isn't recorded here, because the event may
+        // fail to start. The plan's event handler records the fault once the event has started.
         if !matches!(outcome.verdict, Verdict::Event(_)) {
             self.record_fired_fault(Some(plan), &outcome);
         }
@@ -260,7 +261,8 @@ impl ConnectionHandler<'_> {
                 }
             }
             Verdict::Event(event) => {
-                // The call isn't attributed to a fault whose event was impossible.
+                // If the event can't be started, the fault hasn't fired, so don't record its line with the
+                // call.
                 let has_fired = plan.start_event(&event);
                 if !has_fired {
                     effects.pending.line = None;
@@ -269,7 +271,8 @@ impl ConnectionHandler<'_> {
             Verdict::Answer(answer) if answer.is_signature() => effects.pending.signature = Some(answer),
             Verdict::Answer(answer) => match CallVerdict::answers(answer, self.protocol) {
                 Some(verdict) => effects.verdict = verdict,
-                // The client's protocol is too old for unusual answers, so the call proceeds without a fault.
+                // The client's protocol version can't express this answer, so the call proceeds without a
+                // fault.
                 None => effects.pending.line = None,
             },
         }

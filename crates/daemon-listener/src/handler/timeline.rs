@@ -97,7 +97,8 @@ impl RequestSummary {
                 summary.deleted_name = connection.named_object(*handle).map(|object| display_name(&object));
             }
             Request::Object { .. } => {
-                // A request without extras comes from the PKCS#11 module.
+                // Only the optional `extras` name the client's library. Without them, it's the PKCS#11
+                // module.
                 summary.is_lookup =
                     envelope.extras.as_ref().is_none_or(|extras| extras.library == Library::Pkcs11);
             }

@@ -125,8 +125,8 @@ impl Timeline {
         self.marks.lock().add(mark, moment);
     }
 
-    /// Adds a mark for an event that can happen many times per second. If an identical mark is recent, that
-    /// mark is extended instead.
+    /// Adds a mark, or merges it into a recent identical mark if there is one. Use this instead of
+    /// [`Self::mark`] for an event that can happen many times per second, including its first occurrence.
     pub fn mark_again(&self, mark: Mark, moment: Moment) {
         self.marks.lock().add_or_merge(mark, moment);
     }
@@ -214,8 +214,8 @@ impl Timeline {
                 group.count += row.count;
             }
 
-            // A call from before the window isn't counted. It can still move the start of its group back,
-            // unless the gap between them is longer than the window.
+            // A call that is older than `PROBLEM_WINDOW` isn't counted. It still becomes the group's first
+            // call (`since`) if it happened at most `PROBLEM_WINDOW` before the group's first call so far.
             if let Some(group) = groups.get_mut(&key)
                 && group.since.since(moment) <= PROBLEM_WINDOW
             {
@@ -277,6 +277,7 @@ impl CallHistory {
             self.recent_totals.push_back((completed_second, by_node));
         }
 
+        // `past_totals` is sorted by second, because each second is appended when it's complete.
         let oldest_second = second.saturating_sub(RETENTION_SECONDS);
         let expired = self.past_totals.partition_point(|past| past.second < oldest_second);
         self.past_totals.drain(..expired);

@@ -112,7 +112,8 @@ fn call_rates(points: &[Point], step: u64, measured_since: Option<Moment>) -> Ve
         .iter()
         .map(|point| {
             let point_end = Moment::from_second(point.seconds.start + step);
-            // `?` makes the rate unknown if the daemon isn't counting successful calls at all.
+            // `measured_since` is `None` while the daemon isn't counting successful calls. `?` then makes the
+            // rate unknown.
             if measured_since? < point_end { Some(point.rate(point.totals.calls)) } else { None }
         })
         .collect()

@@ -31,7 +31,8 @@ impl EtcdStore {
             let seen_count = self.state.signal.count();
             let then = vec![Operation::GetAll(self.keys.presence_prefix.clone())];
             let response = self.transact(Transaction { then, ..Transaction::default() })?;
-            // Without a presence of this daemon, the others have nothing to react to, so don't wait for them.
+            // The other daemons publish their clocks when they see this daemon's presence (its status record
+            // in etcd). If that record is missing, there is nothing to wait for.
             if response.record(&self.keys.own_presence).is_none() {
                 return Ok(());
             }

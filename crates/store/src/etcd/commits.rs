@@ -277,7 +277,8 @@ impl EtcdStore {
                 Err(error) => return Err(error.into()),
             };
 
-            // The fence was unchanged, so the commit hadn't been executed, and now never will be.
+            // Each commit overwrites this daemon's fence key, and requires that nothing else has. This
+            // transaction has overwritten the key first, so the commit wasn't executed, and never will be.
             if response.succeeded {
                 let mut inner = self.state.lock();
                 inner.fence_revision = response.revision;

@@ -94,8 +94,8 @@ impl EtcdStore {
             self.schedule_retry(&heartbeat, sent_at);
         }
 
-        // If etcd is full, it has rejected the presence, so fall back to only reading. That is enough to
-        // renew the lease, because a full etcd also rejects all commits.
+        // A full etcd rejects the heartbeat's write, so fall back to only reading. That is enough to renew
+        // the read lease, because a full etcd also rejects all commits.
         let is_full = matches!(result, Err(EtcdError::Full));
         self.record_full(is_full);
         if is_full {
@@ -217,8 +217,9 @@ impl EtcdStore {
     /// daemon has acknowledged, or if another process has taken over this daemon's ID. A confirmed loss or
     /// takeover also stops the store.
     fn is_usable(&self, response: &TxnResponse, known: KnownRevisions) -> bool {
-        // Check the history before the fence. A restored snapshot can contain the fence from an earlier start
-        // of this daemon, which would be misreported as a takeover.
+        // Check for a restored snapshot first. Its fence record can date from an earlier start of this
+        // daemon, so the check below would wrongly report that another process has taken over this daemon's
+        // ID.
         if !matches!(self.continues_history(response, known.checkpoint_revision), Ok(true)) {
             return false;
         }

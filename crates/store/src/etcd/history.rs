@@ -209,7 +209,8 @@ impl EtcdStore {
             return Ok(response);
         }
 
-        // Create a marker, because `strongroom store accept` finds the affected stores by their markers.
+        // Create this store's local marker file, although nothing was acknowledged yet.
+        // `strongroom store accept` finds the affected stores by those files.
         let placeholder = Acknowledged { cluster_id: response.cluster, ..Acknowledged::default() };
         self.marker.lock().write(Some(placeholder))?;
         Err(Mismatch::LostElsewhere.into())

@@ -134,7 +134,7 @@ impl EtcdStore {
     pub(super) fn decrypt_key(&self, etcd_key: &[u8]) -> Result<Vec<u8>, StoreError> {
         let encrypted = match self.keys.kind(etcd_key) {
             KeyKind::Record(encrypted) => encrypted,
-            // No encrypted key is empty, so decrypting fails below.
+            // This isn't a data record. An empty slice can't be decrypted, so it leads to the error below.
             _ => &[],
         };
 

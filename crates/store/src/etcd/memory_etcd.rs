@@ -91,6 +91,7 @@ impl EtcdContent {
             return None;
         }
 
+        // `events` is sorted by revision, because each transaction appends its changes.
         let later = &self.events[self.events.partition_point(|event| event.mod_revision < from)..];
         Some(later.iter().filter(|event| event.key.starts_with(prefix)).cloned().collect())
     }

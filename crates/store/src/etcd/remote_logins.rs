@@ -138,7 +138,8 @@ impl EtcdStore {
 
         let revision = self.replace_list(stored, self.put_remote_logins(registrations.keys().copied()))?;
         for registration in registrations.values() {
-            // This fails for a bit that was stored before, which correctly keeps its earlier revision.
+            // `set` fails if an earlier write already included this registration. It then keeps the revision
+            // of that write, as it should.
             let _ = registration.set(revision);
         }
         Ok(())

@@ -37,8 +37,8 @@ impl EtcdStore {
         let logout = UnsyncedLogout { revision, exclude_at: committed_at + EXCLUSION_TIMEOUT };
         self.state.lock().unsynced_logout.get_or_insert(logout);
 
-        // Skip the daemons that aren't serving the program. The issuer serves it without listing it as a
-        // remote login, so the issuer is never skipped.
+        // Don't wait for the daemons that don't list the program among their remote logins. Always wait for
+        // `issuer`: the program logged in there, so that daemon serves it without listing it.
         let mut skipped = self.daemons_without_login(program, revision);
         skipped.retain(|id| *id != issuer);
         self.sync_except(&skipped, revision, committed_at);

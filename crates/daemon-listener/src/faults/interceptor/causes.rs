@@ -1,5 +1,5 @@
 //! Remembers the past events that the web console needs to explain calls: which keys were deleted, which
-//! clients have lost their node, and which faults have fired.
+//! clients have lost their node, and which faults have fired. Also counts the fired faults for the metrics.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,7 +26,7 @@ pub(super) struct Causes {
     /// The most recently deleted token objects, newest first.
     deleted_objects: Mutex<VecDeque<DeletedObject>>,
     /// The node that a client has lost, and the time of the loss. The entry is removed when any node serves
-    /// the client again.
+    /// the client again, or when it's older than [`FAILOVER_WINDOW`].
     lost_nodes: Mutex<HashMap<InstanceId, (NodeId, Moment)>>,
     /// Whether `lost_nodes` may have entries. While the flag is false, requests skip the map's lock.
     has_lost_nodes: AtomicBool,
@@ -62,6 +62,9 @@ impl ClusterInterceptor {
 
     /// Records that a client has lost its connection to `node`, or that `node` has rejected the client's
     /// request because the node is disconnected from the cluster.
+    ///
+    /// Does nothing if [`MAX_MAP_ENTRIES`] losses are already recorded, so that clients can't use up the
+    /// daemon's memory. The only consequence is that the console may not show this client's failover.
     pub(crate) fn record_lost_node(&self, client: InstanceId, node: NodeId) {
         let mut lost_nodes = self.causes.lost_nodes.lock();
         if lost_nodes.len() < MAX_MAP_ENTRIES {
@@ -77,34 +80,40 @@ impl ClusterInterceptor {
             return;
         }
 
-        let Some((lost_node, _)) = self.causes.lost_nodes.lock().remove(&client) else { return };
+        // The time of the loss needs no check here, because `evict_lost_nodes` removes the old entries.
+        let Some((lost_node, _lost_at)) = self.causes.lost_nodes.lock().remove(&client) else { return };
         if lost_node != node {
             let text = format!("A client lost node {} and failed over to another node", lost_node.0);
             let mark = Mark { node: Some(lost_node), ..Mark::new(MarkKind::Failover, text) };
+            // `mark_again` merges identical marks, so clients that fail over together share one mark.
             self.timeline.mark_again(mark, Moment::now());
         }
     }
 
-    /// Evicts the records of lost nodes that are older than [`FAILOVER_WINDOW`].
+    /// Enforces [`FAILOVER_WINDOW`] by evicting the records of older losses. The daemon calls this once per
+    /// second.
     pub fn evict_lost_nodes(&self, now: Moment) {
         let mut lost_nodes = self.causes.lost_nodes.lock();
         lost_nodes.retain(|_, (_, lost_at)| now.since(*lost_at) < FAILOVER_WINDOW);
         self.causes.has_lost_nodes.store(!lost_nodes.is_empty(), Ordering::Relaxed);
     }
 
-    /// Counts a fired fault for the metrics. `kind` is one of [`FAULT_KINDS`].
+    /// Counts a fired fault for the metrics, without adding a mark to the timeline. `kind` is one of
+    /// [`FAULT_KINDS`].
     pub fn count_fault(&self, kind: &'static str) {
         *self.causes.fault_counts.lock().entry(kind).or_default() += 1;
     }
 
-    /// Counts a fault of the plan that has fired, and adds a mark for it to the timeline.
+    /// Counts a fired fault of the plan with [`Self::count_fault`], and also adds a mark for it to the
+    /// timeline. If the same fault has fired recently, the two marks are merged.
     pub fn record_fired(&self, fault: &Fault) {
         self.count_fault(fault.kind());
         let mark = Mark::new(MarkKind::Fault, format!("The fault in line {} of the plan fired", fault.line));
         self.timeline.mark_again(mark.because(abbreviate(&fault.text)), Moment::now());
     }
 
-    /// Returns how many times each of the [`FAULT_KINDS`] has fired, with 0 for kinds that haven't fired.
+    /// Returns the totals of [`Self::count_fault`]: how many times each of the [`FAULT_KINDS`] has fired,
+    /// with 0 for kinds that haven't fired.
     pub fn faults_happened(&self) -> BTreeMap<&'static str, u64> {
         let counts = self.causes.fault_counts.lock();
         FAULT_KINDS.iter().map(|kind| (*kind, counts.get(kind).copied().unwrap_or(0))).collect()

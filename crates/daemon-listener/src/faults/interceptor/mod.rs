@@ -129,7 +129,8 @@ impl ClusterInterceptor {
     /// Returns whether every request must be intercepted, because the cluster has a fault plan or a capacity
     /// limit, or its token has ever been removed.
     pub fn is_active(&self) -> bool {
-        // A past removal counts, because a process that has missed it must still lose its sessions.
+        // Removing the token ends the sessions of all processes, but an idle process learns of that only at
+        // its next call. So requests are still intercepted after the token is back.
         self.plan.read().is_some() || self.capacity.read().is_some() || self.token.removed_at() != 0
     }
 

@@ -284,7 +284,8 @@ impl Client {
         child.login_generation.store(generation, Ordering::Release);
         child.last_login_generation.store(generation, Ordering::Release);
 
-        // Renew an inherited ticket with the first request, which gives the child its own ticket.
+        // A ticket is the proof of a login. If the child has inherited one, its first request renews it, so
+        // that the child gets its own.
         let renew_at_ms = if generation == NO_LOGIN { NEVER } else { IMMEDIATELY };
         child.renew_at_ms.store(renew_at_ms, Ordering::Release);
 
@@ -324,7 +325,8 @@ impl Client {
         let was_replaced = state.cluster.as_ref().is_some_and(|known| known.serial != info.serial);
         let is_outdated = state.cluster.as_ref().is_some_and(|known| known.epoch > info.epoch);
 
-        // The epochs of different clusters can't be compared, so a replacement is never outdated.
+        // Ignore information that is older than what the client has. That doesn't apply if another cluster
+        // has replaced the known one, because the epochs of different clusters can't be compared.
         if is_outdated && !was_replaced {
             return false;
         }
@@ -339,8 +341,8 @@ impl Client {
 
         self.epoch.store(info.epoch, Ordering::Release);
 
-        // Switching nodes after every request spreads the load over nodes with a limited capacity, and makes
-        // the nodes that calls reach under a fault plan predictable.
+        // Switch nodes after every request in two cases. If the nodes have a limited capacity, switching
+        // spreads the load. Under a fault plan, it makes each call's node predictable.
         self.round_robin.set_switches_every_request(info.is_limited || self.has_plan());
         let has_tls = self.config.tls.is_some();
         state.node_pools = selection::update_pools(&state.node_pools, &info.members, has_tls);

@@ -82,8 +82,9 @@ impl Search {
     fn advance(&mut self, route: Route, Found { mut objects, mut more }: Found) -> Vec<ObjectInfo> {
         self.queries.pop_front();
 
-        // A query to any node that isn't the last query stands in for a failed node. Keep only its token
-        // objects, because the remaining queries would return its session objects a second time.
+        // `Route::Any` with more queries behind it means that this query fetches token objects in place of a
+        // failed node. Drop its session objects, because the remaining queries return those. A page is sorted
+        // by handle, which puts the token objects first.
         if route == Route::Any && !self.queries.is_empty() {
             let token_count =
                 objects.partition_point(|object| object.handle.location() == ObjectLocation::Cluster);

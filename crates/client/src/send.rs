@@ -162,7 +162,8 @@ impl Client {
         let mut failed_node = None;
         let mut result = self.try_nodes(request, &options, &mut failed_node);
 
-        // If the node with a context-specific login has stopped, fall back to any node that has the key.
+        // The request was meant for the node at which the user authenticated for one use of the key
+        // (`CKU_CONTEXT_SPECIFIC`). If that node has stopped, fall back to any node that has the key.
         if let Route::Authenticated { key, .. } = options.route
             && result.as_ref().is_err_and(may_try_without_authentication)
         {
@@ -262,11 +263,11 @@ impl Client {
             // them.
             round_robin::position_for(process_group)
         } else if pinned_node.is_some() {
-            // The position is unused, because only one node is eligible.
+            // The request can go to only one node, so its position in the round robin doesn't matter.
             0
         } else if self.only_observes(request, extras) {
-            // Requests that only observe don't advance the round robin, so recording a program doesn't change
-            // which nodes it uses.
+            // This request only serves a fault plan, a recording or a cache check. It doesn't advance the
+            // round robin, because that would change the nodes of the application's later calls.
             self.round_robin.position()
         } else {
             self.round_robin.advance()

@@ -230,13 +230,14 @@ impl TokenDaemon {
                 return Ok(daemon);
             }
 
-            // If SoftHSM created or deleted an object during the start, the new daemon was outdated
-            // immediately. Ignore the result of such an attempt, and limit the retries by time instead of by
-            // `MAX_STARTS`.
+            // If SoftHSM created or deleted an object while the daemon was starting, the daemon's view of the
+            // token is already outdated. Such an attempt doesn't count toward `MAX_STARTS`, and its error is
+            // ignored. `WORK_TIMEOUT` limits these retries instead.
             let has_token_changed =
                 self.is_written_by_softhsm && files::stamp(self.directory.path()).ok() != stamp_before;
             if !has_token_changed {
-                // An error is final. Otherwise, the daemon exited before it responded, so start another one.
+                // Return an error at once. `Ok(None)` means that the daemon exited before it responded, so
+                // start another one.
                 attempt?;
                 starts += 1;
             } else if started.elapsed() > WORK_TIMEOUT {
@@ -332,9 +333,9 @@ impl TokenDaemon {
             return receive(stream, GREETING_TIMEOUT).map_err(|_| DaemonError::Unresponsive(home.to_owned()));
         }
 
-        // For a token that SoftHSM wrote, reject another user's daemon even if its proof is valid. The
-        // handshake would reveal the PIN, and permission to read the token's files doesn't entitle a user to
-        // the PIN.
+        // The daemon belongs to another OS user, so it must prove that it can read the token's files. For a
+        // token that SoftHSM wrote, reject it even then: the handshake would send it the PIN, and permission
+        // to read the files doesn't entitle a user to the PIN.
         match receive::<Greeting>(stream, OTHER_USER_TIMEOUT) {
             Ok(None) => Ok(None),
             Ok(Some(greeting))

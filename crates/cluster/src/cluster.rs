@@ -116,8 +116,9 @@ impl Cluster {
     ) -> Result<Self, ClusterError> {
         let Loaded { open_meta, masking, sealer, content } = load(&store.load()?, root_keys)?;
 
-        // Nodes report both serial numbers in one string, which clients split again with `split_serial`. The
-        // token has a number of its own only after a restore in place. Otherwise it shares the store's.
+        // Concatenate the serial numbers of the token and of the store, which clients separate again with
+        // `split_serial`. `token_serial` is set only after a backup was restored over the cluster. Otherwise
+        // the store's number serves as both.
         let serial = open_meta.meta.token_serial.clone().unwrap_or_default() + &open_meta.meta.serial;
         let coordinator = Arc::new(CommitCoordinator::new(CoordinatorParts {
             open_meta,

@@ -381,8 +381,9 @@ fn seal_first_batch(
     let first_revision = 1;
     let sealer = RecordSealer::new(&meta.serial, masking_key);
 
-    // The meta record is encrypted under the root key, so it can't be part of the draft, and is appended
-    // below. The fingerprint of all records must still include it.
+    // The draft's records are encrypted under the masking key. The meta record is encrypted under the root
+    // key instead, so it is appended separately below. Add it to the fingerprint here, because the
+    // fingerprint covers all records.
     let mut fingerprint = Fingerprint::default();
     fingerprint.add(sealer.mac(META, first_revision));
 

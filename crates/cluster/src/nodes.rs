@@ -86,7 +86,8 @@ impl Nodes {
     }
 
     pub(crate) fn token_serial(&self) -> &str {
-        strongroom_model::split_serial(&self.serial).0
+        let (token_serial, _hsm_serial) = strongroom_model::split_serial(&self.serial);
+        token_serial
     }
 
     /// Prevents other threads from changing the nodes until the returned guard is dropped.

@@ -34,6 +34,7 @@ pub struct AddressError {
 enum AddressErrorKind {
     #[error("it doesn't begin with etcd://")]
     MissingScheme,
+    /// Holds the text of the member that isn't a valid `HOST` or `HOST:PORT`.
     #[error("{0:?} isn't a host")]
     InvalidMember(String),
     #[error("the key prefix has a space")]

@@ -105,8 +105,9 @@ impl Client {
             && !Function::named(call.function).is_some_and(|function| self.skip_notification(function));
         let is_recorded = self.wants_records() || trace_file::is_on();
 
-        // The daemon applies a fault to the next request of the call's session. Each thread uses its own
-        // session, so that another thread's request can't trigger the fault.
+        // The daemon injects a planned fault into the next request with the session number that
+        // `notify_start` sends. Use the thread's ID as that number, so that another thread's request can't
+        // get the fault.
         let session = if is_under_plan { strongroom_os::thread::id().into() } else { NO_SESSION };
 
         let mut start = None;
@@ -128,7 +129,8 @@ impl Client {
         process_log::write(Level::Trace, format_args!("{} -> {code}", call.function));
 
         if is_recorded && let Some(start) = start {
-            // Stop the clock first, so that the call's duration doesn't include the forecast.
+            // Stop the clock now, so that the recorded duration doesn't include the query that `forecast`
+            // sends below.
             let timed = start.record(call.function, code);
             let record = CallRecord {
                 arguments: call.arguments(),

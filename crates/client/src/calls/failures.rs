@@ -172,8 +172,9 @@ impl Client {
             *lock(&self.reports.failed_login_user) = Some((login.role, login.user.clone()));
         }
 
-        // The daemon doesn't count a failed lookup of a key, because only the library knows which function
-        // needed the key. Leave that failure marked as uncounted, so that the daemon counts the report.
+        // The daemon counts failed requests itself, except for a failed lookup of a key: only the library
+        // knows which function needed the key. Mark that failure as uncounted, so that the daemon counts it
+        // when the library reports it.
         let is_missing_key =
             matches!(request, Request::Object { .. }) && error.code == ReturnCode::OBJECT_HANDLE_INVALID;
         let failure = Failure {
@@ -219,9 +220,9 @@ impl Client {
     ///
     /// The failed call has already cost the application time, so this avoids nodes that might not respond.
     fn try_send_report(&self, report: FailureReport) -> bool {
-        // Before the first connection, report only to a local daemon whose watch page shows that it exists.
-        // The report could otherwise wait for a remote cluster that doesn't exist. In SoftHSM mode (with a
-        // `token`), it could start the token's daemon.
+        // Before the first connection, send a report only if a local daemon is known to exist, because its
+        // status file (the watch page) was found. Otherwise the report could wait for a cluster that doesn't
+        // exist. SoftHSM mode (with a `token`) is excluded, because sending could start a daemon.
         let has_known_daemon = self.watch.has_page() && self.config.token.is_none();
         if !self.has_connected.load(Ordering::Acquire) && !has_known_daemon {
             return false;

@@ -63,8 +63,9 @@ impl Client {
             self.sync_with_plan(scope);
         }
 
-        // A call waits for an unreachable cluster only for a fault plan's verdict. Waiting for a recording
-        // would change the behavior of the recorded program.
+        // Wait for an unreachable cluster only if the daemon must decide whether to inject a fault. A
+        // notification that is only recorded doesn't wait, because the delay would change the program's
+        // behavior.
         let reconnect = if is_under_plan && scope == Scope::Cluster {
             ReconnectPolicy::Reconnect
         } else {
@@ -77,7 +78,8 @@ impl Client {
         let has_restarted = verdict.as_ref().is_ok_and(CallVerdict::is_restart);
 
         let failure = match verdict {
-            // A simulated restart is encoded as a failure, but the call proceeds after it.
+            // Fail the call as the daemon demands. The exception is a simulated restart, which also arrives
+            // as `Fails`, but lets the call proceed.
             Ok(CallVerdict::Fails(error)) if !has_restarted => Some(error),
             // The call proceeds. Return without advancing the round robin, so that the call's request goes to
             // the same node as the notification. The plan may have a fault ready at that node.
@@ -110,8 +112,8 @@ impl Client {
             save_injected_failure(call, error.code, node, context.fault);
         }
 
-        // A notification leaves it to the call's request to advance the round robin. Here, the call or its
-        // notification has failed, so advance it now to make the next request go to the next node.
+        // Under a fault plan, requests go to the nodes in turn, but notifications don't use up a turn. The
+        // call or its notification has just failed, so move on to the next node explicitly.
         if is_under_plan && options.route.pinned_node().is_none() {
             self.round_robin.advance();
         }
@@ -134,11 +136,13 @@ impl Client {
     /// Checks whether the daemon has a new fault plan. If so, restarts the round robin at the first node, and
     /// makes it switch nodes after every request. A program's calls then reach the same nodes in every run.
     fn sync_with_plan(&self, scope: Scope) {
-        // The upper bits of the flags word count the plans that the daemon has loaded.
+        // The daemon adds `NEXT_PLAN` to its flags for each new fault plan, so the quotient identifies the
+        // current plan.
         let plan = self.watch.flags() / NEXT_PLAN;
 
-        // A module-wide call doesn't mark the plan as known, so the first call on a slot or session restarts
-        // the round robin again. The starting node thus doesn't depend on the application's earlier calls.
+        // A new plan resets the round robin to the first node. A call without a slot or session
+        // (`Scope::Module`) leaves the plan marked as new, so that the first call on a slot or session resets
+        // it again. That call's node then doesn't depend on the application's earlier calls.
         let known_plan = match scope {
             Scope::Module => self.watch.known_plan.load(Ordering::Relaxed),
             Scope::Cluster => self.watch.known_plan.swap(plan, Ordering::Relaxed),
@@ -187,7 +191,8 @@ impl Client {
             return Err(UnexpectedResponse.into());
         };
 
-        // A remote client can't read the watch page, so this is how it learns to stop sending notifications.
+        // The daemon no longer wants to be notified of calls. Remember that, because a client on another
+        // machine can't read it from the daemon's shared memory.
         if !evaluation.is_watched {
             self.watch.set_remote_status(false);
         }

@@ -85,8 +85,8 @@ impl Client {
     fn removal_count(&self) -> u32 {
         match self.watch.removals() {
             Some(count) => count,
-            // In SoftHSM mode, there is no page until the token's daemon starts. Report no removals, because
-            // a check would start that daemon.
+            // In SoftHSM mode, the counter doesn't exist until the token's daemon starts. Report no removals,
+            // because any other value would trigger a check, which would start that daemon.
             None if self.config.token.is_some() => NO_REMOVALS,
             None => COUNT_WITHOUT_PAGE,
         }

@@ -59,8 +59,8 @@ impl Watch {
             return;
         }
 
-        // In SoftHSM mode, any OS user could own the directory until a handshake has verified the daemon.
-        // Don't map a page from there before that.
+        // In SoftHSM mode, map the daemon's status file only after a handshake has verified the daemon. Until
+        // then, the file's directory could belong to any OS user.
         if config.token.as_ref().is_some_and(|token| !token.is_verified()) {
             return;
         }
@@ -130,8 +130,8 @@ fn open_page(path: &Path) -> Option<Arc<SharedWordsReader>> {
         return Some(Arc::clone(first));
     }
 
-    // `is_watched` reads only the first page, so it would miss this daemon's flags. Make it always return
-    // true instead.
+    // `is_watched` reads only `FIRST_PAGE`, which belongs to another daemon, so it can't tell whether this
+    // daemon watches calls. Make it return true from now on.
     watch_always();
     Some(page)
 }

@@ -72,6 +72,7 @@ pub(super) enum ClusterError {
          {{ host = \"ADDRESS\" }} in `servers`"
     )]
     NoNodes,
+    /// Holds the configured value of `spin_us`, in microseconds.
     #[error("spin_us is {0}; it may be 0 to {max}", max = MAX_SPIN_US)]
     SpinTooLong(u64),
     #[error("client_cert and client_key belong together: set both or neither")]

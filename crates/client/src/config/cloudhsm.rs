@@ -311,7 +311,7 @@ impl Cluster {
     }
 }
 
-/// Pairs a certificate with its key. If only one of them is set, the error names the two settings.
+/// Returns `(certificate, key)` if both are set. If only one is set, the error names the two settings.
 fn both_or_neither<'a>(
     certificate: Option<&'a Path>,
     key: Option<&'a Path>,

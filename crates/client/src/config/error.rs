@@ -131,7 +131,8 @@ fn describe_origin(path: Option<&Path>) -> String {
 
 /// Returns the directory above `path` that the current OS user isn't allowed to enter, if there is one.
 fn inaccessible_ancestor(path: &Path) -> Option<&Path> {
-    // The lookup of a path is denied for everything below such a directory, but not for the directory itself.
+    // Looking up a path fails below a directory that can't be entered, but succeeds for that directory
+    // itself. The directory is therefore the parent of the topmost path that fails.
     let topmost_denied = path.ancestors().take_while(|path| is_permission_denied(path)).last()?;
     topmost_denied.parent()
 }

@@ -97,15 +97,15 @@ impl<'a> Resolver<'a> {
             _ => Config::from_file(&choice.path)?,
         };
 
-        // A program that is installed under one of AWS's names must not fall back to a cluster that doesn't
-        // behave like CloudHSM.
+        // This program may be installed under the name of an AWS CloudHSM program. In that case, reject a
+        // cluster that doesn't behave like CloudHSM.
         let is_aws_name = matches!(self.caller, Caller::AwsName { .. });
         if is_aws_name && !config.clusters.first().is_some_and(may_imitate_cloudhsm) {
             return Err(self.no_address_error());
         }
 
-        // Apply the options of the skipped AWS files, because the selected cluster stands in for theirs. If
-        // the selected file is an AWS file itself, only its own options apply.
+        // The search has skipped the AWS configuration files that have no usable address. Their options still
+        // apply to the selected cluster, unless that cluster comes from an AWS file too.
         if !has_aws_format(choice.step) {
             cloudhsm::add_options(self.option_files, &mut config);
         }
@@ -142,7 +142,8 @@ impl<'a> Resolver<'a> {
         Ok(match step {
             // A home directory is recognized by its lock file.
             Step::HomeOfConfig => path.ends_with(FILE_NAME) && path.with_file_name("lock").exists(),
-            // A key command skips a default home directory that isn't in use. Other callers accept it as is.
+            // A command that manages keys or users skips the default home directory if it isn't in use. Other
+            // callers select it without any check.
             Step::DefaultHome => !matches!(self.caller, Caller::KeyCommand { is_default_home_used: false }),
             // `configure` accepts a missing file too, because it creates the file.
             Step::UserDirectory | Step::SystemDirectory => {
@@ -157,21 +158,23 @@ impl<'a> Resolver<'a> {
     /// Returns whether an AWS configuration file has an address that this process should use. If the file has
     /// no such address, its options are saved in `option_files`.
     fn evaluate_aws_file(&mut self, step: Step, path: &Path) -> Result<bool, ConfigError> {
-        // A missing file is an error only if `CLOUDHSM_CONFIG_FILENAME` names it. Even then, `AwsFileInRun`
-        // skips it, so that the next step can select the run's own cluster.
+        // A missing file is an error only if `CLOUDHSM_CONFIG_FILENAME` names it. The exception is the step
+        // for commands under `strongroom run`: the search continues, and can find the cluster that `run`
+        // provides.
         let is_required = step != Step::AwsFileInRun && self.path(CLOUDHSM_VARIABLE).is_some();
         if !is_required && is_absent(path) {
             return Ok(false);
         }
 
-        // `strongroom run` can't give its command a private copy of AWS's files, because scripts edit them in
-        // place with sudo, sed or jq. An address that was set before the run started is therefore ignored: it
-        // belongs to the machine's own setup or to an earlier run.
+        // Under `strongroom run`, ignore an address that was written before the run started: it belongs to
+        // the machine's own setup or to an earlier run. The run can't use a private copy of AWS's files
+        // instead, because scripts edit them in place with sudo, sed or jq.
         let changed_at = stamp(path).ok().map(|stamp| stamp.changed);
 
         let file = match cloudhsm::File::read(path, self.tool()) {
             Ok(file) => file,
-            // The address in such an old file would be ignored anyway, so its errors must not stop the run.
+            // Ignore an invalid file that was last changed before `strongroom run` started, because its
+            // address wouldn't be used anyway.
             Err(_) if self.is_before_run(changed_at) => return Ok(false),
             Err(error) => return Err(error),
         };
@@ -204,7 +207,8 @@ impl<'a> Resolver<'a> {
 
     /// Returns the start time of the enclosing `strongroom run`, if there is one.
     fn run_start(&self) -> Option<i128> {
-        // A run sets both variables, so the start time doesn't count without `STRONGROOM_CONFIG`.
+        // `strongroom run` sets both `CONFIG_VARIABLE` and `STARTED_VARIABLE`, so ignore the second if the
+        // first is missing.
         self.path(CONFIG_VARIABLE)?;
         (self.variable)(STARTED_VARIABLE)?.to_str()?.parse().ok()
     }

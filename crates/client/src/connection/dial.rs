@@ -55,7 +55,7 @@ impl Address {
                 self.open_directory(path);
                 Ok(stream)
             }
-            // Portable mode avoids Linux-specific features, which the fallback needs.
+            // The fallback reaches the socket through `/proc`, which the client doesn't use in portable mode.
             Err(error) if strongroom_os::is_portable() => Err(error),
             Err(error) => self.connect_fallback(path, timeout, error),
         }
@@ -69,8 +69,8 @@ impl Address {
         }
 
         match self.connect_in_directory(path, timeout) {
-            // The open directory is unusable too, so the original error is the best explanation. If that was
-            // a denied permission, add a hint.
+            // The fallback is unusable too, so report why connecting by path has failed. If permission was
+            // denied there, add a hint.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => match path_error.kind() {
                 io::ErrorKind::PermissionDenied => Err(permission_denied_error()),
                 _ => Err(path_error),

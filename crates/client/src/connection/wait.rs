@@ -147,7 +147,8 @@ impl InFlight<'_> {
         let timeout =
             strategy.timeout.map(|timeout| timeout.saturating_mul(properties.work.timeout_factor()));
 
-        // Spinning needs a second core, on which the node can work in the meantime.
+        // Spin (busy-wait for the reply) only if there is a second core, on which the node can work in the
+        // meantime.
         let history = &strategy.histories[history_index(&properties)];
         let should_spin = self.others == 0
             && !strategy.spin_budget.is_zero()
@@ -209,7 +210,8 @@ impl SpinHistory {
         let score = if is_full_time_slice { MAX_SCORE } else { (previous_score + GAP_SCORE).min(MAX_SCORE) };
         self.score.store(score, Ordering::Relaxed);
 
-        // A lost time slice causes the long backoff only if there were other gaps shortly before it.
+        // Stop spinning for many requests if this thread has lost the core for a full time slice, and has
+        // also lost it shortly before. Otherwise, a maximal score stops spinning for fewer requests.
         if is_full_time_slice && previous_score > GAP_SCORE {
             self.skip.store(SKIPPED_AFTER_SLICES, Ordering::Relaxed);
         } else if score == MAX_SCORE {
@@ -236,7 +238,8 @@ impl SpinningReader<'_> {
                 history.record_success();
                 return Ok(Some(read));
             }
-            // Stop spinning if another request has started, because the cores then stay awake anyway.
+            // Stop spinning if this client has started another request. Spinning serves to keep the cores
+            // from going to sleep, and concurrent requests do that anyway.
             if strategy.in_flight.0.load(Ordering::Relaxed) > 1 {
                 return Ok(None);
             }
@@ -248,7 +251,8 @@ impl SpinningReader<'_> {
                     history.record_gap(is_full_time_slice);
                     return Ok(None);
                 }
-                // No other thread ran, so keep spinning. Exclude the time for this check from the next gap.
+                // No other thread has used the core, so keep spinning. `resume` keeps the time that
+                // `was_preempted` took from counting toward the next `gap`.
                 spinner.resume();
             }
 
@@ -284,7 +288,7 @@ pub(crate) fn count_down(counter: &AtomicU32) -> bool {
 /// Hashes a request's kind of work and mechanism, which together determine its duration, to an index below
 /// [`HISTORY_COUNT`].
 fn history_index(properties: &Properties<'_>) -> usize {
-    // The kind of work goes into the top byte, away from the mechanism's number.
+    // Combine the mechanism and the kind of work into one hash key. The shift keeps their bits apart.
     let mechanism = properties.mechanism.map_or(0, |mechanism| mechanism.0);
     let key = mechanism ^ ((properties.work as u64) << 56);
 

@@ -237,7 +237,8 @@ impl Attempt<'_> {
     fn candidates(&self, key: &KeyQuery) -> Result<Vec<ObjectInfo>, CallError> {
         let mut candidates = Vec::new();
         let mut after = None;
-        // The daemon must see the whole search as one call, so only the first page's request carries `call`.
+        // Each page of results takes one request. Only the first request takes `call`, so that the daemon
+        // sees the whole search as a single `C_FindObjects`.
         let mut call = Some(Call::of("C_FindObjects"));
 
         loop {

@@ -41,7 +41,8 @@ impl LoginGate {
 
     /// Allows attempts again, after the program has obtained a new password.
     pub(super) fn clear_rejection(&self) {
-        // Change only `REJECTED`, so that a running attempt keeps the gate.
+        // Free the gate only if it is `REJECTED`. Any other value means that it is free already, or that a
+        // login attempt holds it.
         let _ = self.word().compare_exchange(REJECTED, FREE, Ordering::AcqRel, Ordering::Relaxed);
     }
 
@@ -71,7 +72,8 @@ impl LoginGate {
             let now = strongroom_os::application::monotonic_seconds();
             let deadline = now + ATTEMPT_TIMEOUT_SECS;
 
-            // `FREE` counts as a deadline in the past, and `REJECTED` as one that never passes.
+            // Take the gate if its stored deadline has passed. That is always true for `FREE` (0), and never
+            // for `REJECTED` (`u64::MAX`).
             let update = self.word().try_update(Ordering::AcqRel, Ordering::Acquire, |current_deadline| {
                 if current_deadline <= now { Some(deadline) } else { None }
             });

@@ -248,8 +248,9 @@ impl CryptoUser {
     #[cold]
     fn report(&self, error: &CallError) {
         let Some(failure) = Failure::take() else {
-            // No request failed. A login error then means that the client itself rejected the login, to avoid
-            // locking the user. The other errors, such as a search without a result, aren't failed calls.
+            // The error didn't come from a request. If it's a login error, the client has refused the login
+            // itself, so that more wrong passwords don't lock the user out. Other such errors, like a search
+            // without a result, aren't reported.
             if let CallError::Login(error) = error {
                 self.client.report_failure(Failure::new("C_Login", error.code), error);
             }

@@ -42,9 +42,9 @@ impl Attempt<'_> {
 
     /// Returns the objects in `found` that the user owns, or that are shared with the user.
     pub(super) fn own_or_shared(&self, found: Vec<ObjectInfo>) -> Result<Vec<ObjectInfo>, CallError> {
-        // Private objects need no ownership check, because a search finds them only for users who own them or
-        // with whom they are shared. The exception is public keys with the `cloudhsm` profile, but CloudHSM
-        // shares those with all users.
+        // A private object (`CKA_PRIVATE`) needs no ownership check, because a search finds it only for its
+        // owner and the users it is shared with. With the `cloudhsm` profile, every user can find public
+        // keys, but CloudHSM treats those as shared with all users.
         self.retain_trusted(
             found,
             |object| is_session_object(object) || object.private,

@@ -72,8 +72,8 @@ pub fn set_up() {
         std::path::absolute(name).ok()
     });
 
-    // Without the variable, a process that has set the level before turns its log off. But a forked child
-    // keeps its parent's level, because servers clear the environment of their workers.
+    // If `STRONGROOM_LOG` is unset, turn the log off, but only if this process has set the level itself. A
+    // forked child keeps its parent's level, because servers clear the environment of their workers.
     let level = variable("STRONGROOM_LOG");
     if level.is_some() || LEVEL_PROCESS_ID.load(Ordering::Relaxed) == std::process::id() {
         IS_LEVEL_FROM_VARIABLE.store(level.is_some(), Ordering::Relaxed);

@@ -101,8 +101,9 @@ impl Client {
             self.update_node_health(node_pool, reply.readiness);
             self.update_attached_login(conn, message, generation, is_login_rejected);
 
-            // A new revision clears the module's cache, which causes further requests. Recording a program
-            // must not have that effect, so ignore the revision in the reply to such a request.
+            // Ignore the cluster's revision if the request only serves a recording or a report. A new
+            // revision clears the PKCS#11 module's cache, so the program would send more requests when it's
+            // recorded.
             if !self.only_records(message.request, message.extras) {
                 self.record_revision(reply.revision);
             }
@@ -143,9 +144,8 @@ impl Client {
         if !is_login_rejected {
             conn.attached_login = generation;
         } else if self.only_observes(message.request, message.extras) {
-            // The application didn't make this request, so keep the login for now. The application's next
-            // request sends the ticket again, and gets the rejection just as it would without any
-            // observation.
+            // The node has rejected the login, but for a request that the application didn't make. Keep the
+            // login, so that the application's next request sends it again, and gets the rejection itself.
             conn.attached_login = UNKNOWN_LOGIN;
         } else {
             conn.attached_login = NO_LOGIN;
@@ -190,8 +190,9 @@ impl Client {
         generation: LoginGeneration,
         sent_ticket: bool,
     ) -> bool {
-        // The ticket travels with the leader's request. If the node rejected that request, it ignored the
-        // ticket. The other requests then ran without the current login, so they must be retried.
+        // In a batch, only this thread's own request carries the ticket (the proof of the login). If the node
+        // rejected that request, it ignored the ticket. The other requests then ran without the current
+        // login, so they must be retried.
         let is_ticket_unchecked = sent_ticket && is_rejected(leader_reply);
 
         let mut is_login_rejected = leader_reply.detached;

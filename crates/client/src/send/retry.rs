@@ -47,7 +47,8 @@ impl RetryRules {
     pub(super) fn new(retry: Retry, request: &Request, has_single_use_extras: bool) -> Self {
         let is_enabled = retry == Retry::Standard;
         let describes_call = match request {
-            // `Rest` must not be retried, because the daemon delivers a pending verdict only once.
+            // A notification may be retried, except for `Rest`, which fetches the delayed verdict on a call.
+            // The daemon delivers that verdict only once.
             Request::Notify(call) => !matches!(call.question, CallQuery::Rest(_)),
             Request::Record(_) | Request::ReportFailure(_) | Request::LastRemoval => true,
             _ => false,

@@ -237,8 +237,8 @@ impl Client {
         self.has_connected.store(true, Ordering::Release);
         self.reconnect_timed_out.store(false, Ordering::Relaxed);
 
-        // Check for simulated token removals again. The connection may lead to a daemon that this client has
-        // never queried about them, or to one that no longer remembers the query.
+        // Make the client ask again whether a token removal has been simulated. The new connection may lead
+        // to a daemon that this client has never asked, or to one that no longer remembers being asked.
         self.renew_removal_check();
     }
 }

@@ -191,7 +191,8 @@ impl Archive {
                     continue;
                 }
 
-                // A part must start at the beginning of a chunk, and no part may follow the installation.
+                // `item` starts a new part of the archive. That is valid only for the first item of a chunk,
+                // and only before the `Installation` part, which is always the last.
                 if index != 0 || part == PartKind::Installation {
                     return Err(out_of_order_error());
                 }

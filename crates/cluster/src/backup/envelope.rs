@@ -99,7 +99,7 @@ impl BackupRoots {
         let key = random::blob(KEY_LEN);
         let wrapped_key = strongroom_crypto::wrap(&self.wrapping_key, &key_wrap_mechanism(), &key)?;
 
-        // The format field holds only the two low bytes of this number.
+        // `HOME` is the number of the current storage format. The archive stores only its two low bytes.
         let format = HOME.to_le_bytes();
         let mut version = [0; VERSION_LEN];
         version[..READABLE_SINCE.len()].copy_from_slice(READABLE_SINCE.as_bytes());

@@ -88,7 +88,7 @@ impl RestoreOptions {
         if let Some(label) = &self.label {
             check_label(label)?;
         }
-        // All node numbers are in range if the highest one is.
+        // Check only the highest node number, as a range of one node. If it's valid, so are the lower ones.
         let node_count = 1;
         check_node_numbers(&self.name, self.last_node(), node_count)
     }
@@ -163,8 +163,8 @@ fn first_safe_handle(next_handle: u64, now: Duration) -> u64 {
         return from_clock;
     }
 
-    // The clock is wrong, or was wrong at an earlier restore. Skip 2^32 handles plus a random number of them,
-    // which makes it unlikely that two such restores use the same handles.
+    // The clock gives no plausible handle: it's wrong now, or was wrong at an earlier restore. Skip 2^32
+    // handles plus a random number of them, so that two such restores are unlikely to use the same handles.
     let random_44_bits = u64::from_le_bytes(random::bytes()) >> 20;
     next_handle.saturating_add((1 << 32) + random_44_bits)
 }
@@ -226,9 +226,9 @@ fn write_cluster(
 fn adapt_record(record: Record, options: &RestoreOptions) -> Record {
     match record {
         Record::Policy(policy) => {
-            // Take only the HSM type and the mode from the options, not their quirks (optional behaviors of
-            // CloudHSM). The backup's customized quirks must survive, because slots and test results depend
-            // on them.
+            // From the restore options, take only the HSM type and the mode. Keep the backup's customized
+            // choice of which CloudHSM behaviors to imitate, because slots and test results depend on that
+            // choice.
             let CloudHsmOptions { hsm, mode, .. } =
                 options.cloudhsm_options.unwrap_or(policy.cloudhsm_options);
             let cloudhsm_options = policy.cloudhsm_options.moved_to(hsm, mode);

@@ -79,7 +79,7 @@ impl Cluster {
             // Reading the next handle after the records ensures that it is above the handles of all their
             // objects.
             next_handle: self.coordinator.next_handle(),
-            // This also re-encrypts the records' key material under the one key that it returns.
+            // `export` re-encrypts the key material in all records under a single key, and returns that key.
             masking: self.nodes.masking.export(records.iter_mut().map(|(_, record)| record)),
             records: Vec::new(),
             failures,

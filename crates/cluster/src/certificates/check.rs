@@ -42,6 +42,7 @@ pub(super) enum CertificateError {
     /// The certificate can't be parsed, or uses an unsupported algorithm.
     #[error("{input} {}", error.message)]
     Unusable { input: Input, error: Error },
+    /// Holds the number of certificates in the trust anchor.
     #[error("the trust anchor has {0} certificates, and the maximum is {MAX_CHAIN_LEN}")]
     ChainTooLong(usize),
     #[error(

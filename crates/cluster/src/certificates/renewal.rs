@@ -32,7 +32,8 @@ impl Cluster {
     /// Returns whether the cluster is certified by the customer's own CA, rather than by a home directory's
     /// CA.
     pub fn has_customer_ca(&self) -> bool {
-        // Hardware certificates are generated only for clusters that the customer has to certify.
+        // Only a cluster that the customer has to certify gets an `aws_hardware` certificate, so its presence
+        // identifies such a cluster.
         self.identity().is_some_and(|identity| identity.aws_hardware.is_some())
     }
 
@@ -131,8 +132,8 @@ impl Cluster {
             let keeps_key = certificate.public_key_info()? == old.public_key_info;
             let mut new = if keeps_key { old.clone() } else { next.clone() };
 
-            // Carry over the hardware key's certificates. A new key gets no HSM certificate, because the
-            // hardware key that would have to sign it isn't stored.
+            // Keep the two certificates of the emulated HSM hardware. If the cluster's key is new, it gets no
+            // certificate from that hardware, because the hardware's signing key isn't stored.
             new.aws_hardware.clone_from(&old.aws_hardware);
             new.manufacturer_hardware.clone_from(&old.manufacturer_hardware);
             new.cluster = Some(certificate.der().to_vec());

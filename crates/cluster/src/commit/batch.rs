@@ -108,7 +108,8 @@ impl<'a> Batch<'a> {
             return None;
         }
 
-        // The extra capacity is for the fingerprint, which is appended to the batch's last change.
+        // Reserve space for one more write. The batch's last change also stores the fingerprint of all
+        // records.
         self.changes.push(Vec::with_capacity(draft.writes.len() + 1));
         for write in &draft.writes {
             self.add_write(write);

@@ -376,7 +376,8 @@ impl CommitCoordinator {
         let mut conflicts = 0;
 
         loop {
-            // The masking key may have been rotated since a node encrypted a draft's key material.
+            // Re-encrypt the drafts' key material if necessary. The masking key, which encrypts that
+            // material, may have been rotated since a node built a draft.
             let masking_keys = self.masking.ring();
             for draft in &mut drafts {
                 draft.remask(&masking_keys);

@@ -51,8 +51,8 @@ impl CommitCoordinator {
 
     /// Returns a number that is higher than the handles of all token objects.
     pub(crate) fn next_handle(&self) -> u64 {
-        // Other daemons may have assigned handles above this daemon's block, so only the register is a safe
-        // bound.
+        // Each daemon reserves handles in blocks, and other daemons may be using higher blocks than this one.
+        // `next_free_handle` is above all reserved blocks.
         if self.is_shared() {
             return self.registers.read().next_free_handle;
         }

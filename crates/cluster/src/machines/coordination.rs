@@ -42,7 +42,8 @@ impl Cluster {
             return Ok(true);
         }
 
-        // Check the last claim before trying to commit, so that most calls need no commit.
+        // A machine claims a backup by committing the time to `last_backup`. Read that time first, so that
+        // most calls return without a commit.
         let is_recent = |last_backup: u64| now.abs_diff(last_backup) < interval;
         if is_recent(self.coordinator.registers.read().last_backup) {
             return Ok(false);

@@ -38,7 +38,7 @@ impl CommitCoordinator {
 
         let store = self.store();
         if let Some(shared) = store.shared()
-            && origin.machine != Some(shared.daemon().0)
+            && origin.machine.map(DaemonId) != Some(shared.daemon())
         {
             let Some(login) = self.register_remote_login(link, shared, ProgramId(origin.process_group.0))
             else {

@@ -88,7 +88,8 @@ impl Cluster {
     /// the case if the store holds no cluster, or only an earlier copy of the same cluster. `root_keys` are
     /// the current and the previous root keys.
     pub fn is_left_over(existing: &Snapshot, source: &Snapshot, root_keys: &[&SealingKey]) -> bool {
-        // The meta record identifies a cluster, because it holds the serial number and the masking key.
+        // A store without a meta record holds no cluster. Equal meta records mean the same cluster, because
+        // the record holds the serial number.
         let Some(existing_meta) = find_value(existing, META) else { return true };
         if find_value(source, META) == Some(existing_meta) {
             return true;

@@ -50,9 +50,9 @@ impl CommitDecoder<'_> {
             return Err(ClusterError::Rejected(format!("revision {} lacks records", commit.revision)));
         }
 
-        // The other daemon may have considered one of the local nodes disconnected, and left it a stale
-        // (outdated) version of a written record. That node must not receive the write, so the record is
-        // looked up for each node separately.
+        // The committing daemon may have considered a local node disconnected, and recorded that the node
+        // keeps an outdated version of a written record. That node must not receive the write, so mark the
+        // record to be looked up for each node separately.
         for write in &batch.writes {
             if self.stale_records.iter().any(|(_, key)| *key == write.key) {
                 batch.per_node_keys.push(write.key.clone());

@@ -59,7 +59,7 @@ impl SealedStore {
         let mut revision = self.store.load()?.revision;
         let mut fingerprint = Fingerprint::default();
 
-        // All records get one version, although they are written in several commits.
+        // Give all records the same version, even though writing them may take several commits.
         let version = revision + 1;
         for (key, _) in &content.records {
             fingerprint.add(self.sealer.mac(key, version));

@@ -66,10 +66,12 @@ pub(crate) fn load(snapshot: &Snapshot, root_keys: &[&SealingKey]) -> Result<Loa
     Ok(Loaded { open_meta, masking, sealer, content })
 }
 
-/// Returns the stored value of the record `key` in `snapshot`.
+/// Returns the stored value of the record `key` in `snapshot`. The binary search relies on the store, which
+/// returns the records of a [`Snapshot`] sorted by key.
 pub(crate) fn find_value<'a>(snapshot: &'a Snapshot, key: &[u8]) -> Option<&'a [u8]> {
     let index = snapshot.records.binary_search_by(|(candidate, _)| candidate.as_slice().cmp(key)).ok()?;
-    Some(&snapshot.records[index].1)
+    let (_, value) = &snapshot.records[index];
+    Some(value)
 }
 
 impl Content {

@@ -56,8 +56,9 @@ impl Cluster {
 
         let now = self.nodes.clock.now();
         self.coordinator.reseal(|open_meta, version| {
-            // Another machine may have switched the meta record to `root_key`. If this call fails, the known
-            // key is used, and `seal_with_current_logins` checks that it is still the current one.
+            // Another machine may have re-encrypted the meta record under `root_key`, so try that key. If it
+            // doesn't fit, the previous root key stays in use, and `seal_with_current_logins` checks that it
+            // is still current.
             open_meta.try_adopt_root_key(root_key);
             let meta = with_new_masking_key(open_meta.meta.clone(), now);
             self.seal_with_current_logins(meta, open_meta, version)
@@ -138,7 +139,8 @@ impl Cluster {
 /// Generates a new masking key in `meta`, and keeps the old key as a previous one. `now` is in seconds since
 /// 1970.
 fn with_new_masking_key(mut meta: Meta, now: u64) -> Meta {
-    // The list of surviving logins starts over, unless an earlier rotation is still incomplete.
+    // `previous.logins` lists the logins that stay valid across a rotation. Start a new list, unless an
+    // earlier rotation is still incomplete.
     if meta.previous.masking.is_empty() {
         meta.previous.logins.clear();
     }
@@ -146,7 +148,7 @@ fn with_new_masking_key(mut meta: Meta, now: u64) -> Meta {
     let key = replace(&mut meta.masking, SealingKey::generate().to_bytes());
     meta.previous.masking.push(PreviousKey { key, replaced: now });
 
-    // A ticket key is no longer needed once all tickets under it have expired.
+    // Drop each previous key for login tickets once all tickets that were issued under it have expired.
     meta.previous.tickets.retain(|previous| now.saturating_sub(previous.replaced) <= TICKET_SECONDS);
     meta
 }

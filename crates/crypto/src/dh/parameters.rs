@@ -41,7 +41,8 @@ pub(super) fn generate(keygen: &KeyGeneration<'_>, template: &Attributes) -> Res
 
     // The default sizes are those of FIPS 186-4 section 4.2.
     let subprime_bits = subprime_bits.unwrap_or(if bits <= 1024 { 160 } else { 256 });
-    // PKCS #3 parameters have no subprime, so a PKCS #3 template that requests a small one is rejected too.
+    // `KeyType::Dh` (PKCS #3) gets here only if its template requests a subprime size that a safe prime can't
+    // have. That is rejected, because PKCS #3 parameters have no subprime.
     if key_type == Some(KeyType::Dh)
         || !(u64::from(min_prime_bits())..=MAX_NEW_PRIME_BITS).contains(&bits)
         || !bits.is_multiple_of(256)

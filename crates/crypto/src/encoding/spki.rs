@@ -68,7 +68,7 @@ fn decode_key(algorithm: AlgorithmIdentifierRef<'_>, key: &[u8]) -> Result<(KeyT
     let Some(decoded) = decode_raw_key(algorithm.oid, key) else {
         return Err(malformed(format!("the algorithm {} isn't supported", algorithm.oid)));
     };
-    // The algorithms with raw keys require the parameters to be absent, so even NULL is rejected.
+    // The algorithms that `decode_raw_key` supports must have no parameters field, so even NULL is rejected.
     if algorithm.parameters.is_some() {
         return Err(malformed("the algorithm has no parameters"));
     }

@@ -35,7 +35,8 @@ pub(super) fn derive(
         }
         (Algorithm::Ike1Prf, Ike::Ike1Prf { prf, previous, cookies, number, .. }) => {
             prf::check_key(*prf, base)?;
-            // The optional previous key is listed before g^xy, so the position of g^xy depends on it.
+            // The request's other keys are the optional previous key, and then the Diffie-Hellman secret
+            // g^xy.
             let (previous_key, gxy) = match previous {
                 Some(_) => (other_key(request, 0)?, other_key(request, 1)?),
                 None => (&[][..], other_key(request, 0)?),

@@ -79,7 +79,8 @@ fn pkcs12_kdf(params: &PasswordBased, purpose: Purpose, len: usize) -> Blob {
             digest_into(hash, &[&previous], chunk);
         }
 
-        // The next chunk must differ from this one, so this chunk is added to each block of the input.
+        // Change the input for the next chunk: add this chunk plus 1 to each of its blocks (RFC 7292 appendix
+        // B.2, step 6).
         let addend = repeat_to_blocks(chunk, block_len);
         for block in input.chunks_exact_mut(block_len) {
             add_plus_one(block, &addend);

@@ -18,8 +18,8 @@ pub(super) fn base_and_key(base: &[u8], request: &DerivationRequest<'_>) -> Resu
     let second_key = other_key(request, 0)?;
     let key = base_and_data(base, second_key, request)?;
 
-    // The second key needs the same protection as the base key, unless the result is truncated before the
-    // second key starts, and thus reveals nothing about it.
+    // If the result contained only a few bytes of a protected second key, an attacker could guess that key
+    // piece by piece. A result that ends before the second key starts reveals nothing about it.
     let kept = key.len().saturating_sub(base.len());
     if kept > 0 && request.protects_other_key(0) {
         check_kept_bytes(kept, second_key.len())?;

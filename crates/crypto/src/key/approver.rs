@@ -46,7 +46,8 @@ impl ApproverKey {
         let modulus = numbers.modulus.as_bytes();
         let exponent = numbers.public_exponent.as_bytes();
 
-        // Both numbers are big-endian without leading zeros, so they can be compared as bytes.
+        // The modulus and the exponent are big-endian without leading zeros, so their sizes can be checked on
+        // the bytes.
         let has_required_bits = modulus.len() * 8 == Self::BITS as usize && modulus[0] & 0x80 != 0;
         if !has_required_bits {
             return Err(invalid_key("must have 2048 bits: generate one with `openssl genrsa 2048`"));

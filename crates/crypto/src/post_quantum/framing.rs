@@ -96,7 +96,8 @@ impl<'a> Framing<'a> {
             (Form::HashedByMechanism(prehash), Input::Message(message)) => {
                 return Ok(prehash.digest(message)?.into());
             }
-            // A multi-part operation hashes the message as it arrives, so both forms can receive a digest.
+            // The input is already a digest. With `HashedByMechanism`, that happens in a multi-part
+            // operation, which hashes the message as it arrives.
             (Form::HashedByMechanism(prehash) | Form::HashedByCaller(prehash), _) => prehash.len(),
             (Form::Mu, _) => MU,
         };

@@ -251,7 +251,8 @@ impl AlgorithmFamily for MlDsa {
             Form::Pure => Ok(Box::new(MuStream::open(op, &framing)?)),
             Form::HashedByMechanism(Prehash::Hash(hash)) => Ok(stream::hashing(op, hash)),
             Form::HashedByMechanism(Prehash::Shake(shake)) => shake_stream(op, shake),
-            // The input is a digest or mu itself, and no supported digest is longer than mu.
+            // The input is a digest, or ML-DSA's 64-byte message representative (mu). No supported digest is
+            // longer, so a buffer of `MU` bytes holds either.
             Form::HashedByCaller(_) | Form::Mu => Ok(stream::buffered(kind, op, MU)),
         }
     }

@@ -72,8 +72,8 @@ pub(crate) fn decrypt(
 /// Decrypts with PKCS #1 v1.5 and implicit rejection. Invalid padding yields a pseudorandom message instead
 /// of an error, so the results can't serve as a padding oracle against other ciphertexts.
 fn decrypt_pkcs1(key: &RsaPrivate, ciphertext: &[u8], allowed_lens: &[usize]) -> Result<Blob> {
-    // Lengths that don't fit into a block are dropped. If none remains, an error is safe, because it doesn't
-    // depend on the ciphertext.
+    // Keep only the allowed plaintext lengths that fit into an RSA block. If none fits, return an error. That
+    // error reveals nothing about the padding, because it doesn't depend on the ciphertext.
     let max_len = key.public().modulus_len() - PKCS1_OVERHEAD;
     let fitting_lens: Vec<u32> =
         allowed_lens.iter().filter(|len| **len <= max_len).map(|len| *len as u32).collect();

@@ -79,8 +79,9 @@ pub(super) fn unpad_type_2(
     let (mut is_valid, real_len) = message_len(block);
 
     if !allowed_lens.is_empty() {
-        // The substitute takes the allowed length at a pseudorandom index. That index is secret, and a direct
-        // lookup could leak it through the cache, so the loop visits every entry.
+        // The substitute message, which is returned for invalid padding, also needs an allowed length. Pick
+        // one at a pseudorandom index. That index is secret, and a direct lookup could leak it through the
+        // cache, so the loop visits every entry.
         let picked_index = substitute_len % allowed_lens.len() as u32;
         let mut picked_len = 0;
         let mut has_allowed_len = Choice::from(0);

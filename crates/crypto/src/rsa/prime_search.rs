@@ -160,7 +160,8 @@ fn compute_components(p: Number, q: Number, e: Number) -> std::result::Result<Pr
     }
 
     // dp and dq are usually computed by reducing d, but that needs a division, which isn't constant-time.
-    // These inversions are. qinv is computed as q^(p-2) mod p (Fermat's little theorem).
+    // Inverting e gives the same values in constant time. qinv is computed as q^(p-2) mod p (Fermat's little
+    // theorem).
     let dp = e.mod_inverse(&p_minus_1)?;
     let dq = e.mod_inverse(&q_minus_1)?;
     let qinv = q.mod_exp(&p.sub_u64(2)?, &p)?;
@@ -179,8 +180,8 @@ fn least_common_multiple(a: &Number, b: &Number) -> std::result::Result<Number, 
     let product = a.mul(b)?;
     let gcd = a.gcd(b)?;
 
-    // The limit has `a.bits() / 2` bytes, so it's four times as long as `a`, and twice as long as the
-    // product.
+    // The blinding needs twice as many bits as the product, which is four times as many as `a`. In bytes,
+    // that is `a.bits() / 2`.
     let limit = Number::from_bytes(&vec![u8::MAX; a.bits() as usize / 2])?;
     let blinding = random_in_range(0, &limit)?;
     product.add(&blinding.mul(&gcd)?)?.div(&gcd)?.sub(&blinding)

@@ -149,8 +149,8 @@ impl Profile<'_> {
             Usage::Authority(_) | Usage::Any => {}
             Usage::ServerAuthority(names) => {
                 extensions.push(names.extension()?);
-                // Only an intermediate CA is also restricted to server authentication. Some verifiers reject
-                // a root certificate that has an extended key usage.
+                // Restrict the CA to server authentication, unless it's a root. Some verifiers reject a root
+                // certificate that has an extended key usage.
                 let is_root = self.subject == self.issuer;
                 if !is_root {
                     extensions.push(self.extended_key_usage(SERVER_AUTH)?);

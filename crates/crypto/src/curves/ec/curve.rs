@@ -82,7 +82,8 @@ impl<'a> CurveName<'a> {
             return Ok(Self::Oid(oid));
         }
 
-        // `PrintableStringRef` validates the string, and `AnyRef` supplies content that borrows `params`.
+        // Parse the name twice. `PrintableStringRef` validates it, and `AnyRef` returns its bytes with the
+        // lifetime of `params`.
         if PrintableStringRef::from_der(params).is_ok()
             && let Ok(string) = AnyRef::from_der(params)
             && let Ok(name) = str::from_utf8(string.value())

@@ -81,8 +81,8 @@ impl Multipart for CtsXtsStream {
         let mut input = std::mem::take(&mut self.held);
         input.extend(data);
 
-        // Stealing affects the last complete block and any bytes after it, so those are held back. CTS holds
-        // back up to 32 bytes, and XTS up to 31.
+        // Ciphertext stealing changes the end of the message, so hold back the bytes that could turn out to
+        // be that end: up to 32 bytes for CTS, and up to 31 for XTS.
         let min_held = if matches!(self.mode, StealingMode::Cts(_)) { BLOCK_LEN + 1 } else { BLOCK_LEN };
         let ready_len = input.len().saturating_sub(min_held) / BLOCK_LEN * BLOCK_LEN;
         self.held = Blob::from(&input[ready_len..]);

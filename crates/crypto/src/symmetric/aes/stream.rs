@@ -196,7 +196,7 @@ impl AesStream {
 
     /// Writes the remaining output to `out`, and returns the number of bytes written.
     fn finish_into(mut self, out: &mut [u8]) -> Result<usize> {
-        // Only CBC-PAD encryption can complete a partial last block.
+        // An incomplete last block is an error, except in CBC-PAD encryption, which pads it.
         let pending_len = self.cipher.pending_len();
         let block_len = self.cipher.block_len();
         if pending_len != 0 && !matches!(self.state, State::Pad) {

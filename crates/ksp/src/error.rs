@@ -45,7 +45,8 @@ pub enum KspError {
 impl KspError {
     /// Returns the `SECURITY_STATUS` that the caller receives for this error.
     pub const fn code(&self) -> u32 {
-        self.code_and_name().0
+        let (code, _) = self.code_and_name();
+        code
     }
 
     const fn code_and_name(&self) -> (u32, &'static str) {
@@ -70,7 +71,8 @@ impl KspError {
 
 impl fmt::Display for KspError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.code_and_name().1)?;
+        let (_, name) = self.code_and_name();
+        f.write_str(name)?;
         if let Self::Fail(message) = self {
             write!(f, ": {message}")?;
         }

@@ -163,8 +163,9 @@ impl EcMethod {
         unsafe {
             let private = (self.functions.EC_KEY_get0_private_key)(key);
 
-            // Every signature with a software key passes through here. A placeholder starts with a marker, so
-            // check for that first. Copying the whole private number would add 2% to the signature's time.
+            // In a reference PEM, the private number starts with marker bytes and contains the handle. Check
+            // the marker first, because every signature with a software key passes through here, and copying
+            // the whole number would add 2% to its time.
             if private.is_null() || !has_marker(&self.bignums.leading_bits(private).to_be_bytes()) {
                 return None;
             }

@@ -82,7 +82,7 @@ impl HeldFile {
 
 impl Identify for HeldFile {
     fn identity(&self) -> io::Result<Identity> {
-        // A descriptor without these flags isn't the one that `open` created.
+        // `open` sets `FLAGS`. If they are missing, the application has reused the descriptor's number.
         #[cfg(unix)]
         if !rustix::fs::fcntl_getfl(&self.0)?.contains(Self::FLAGS) {
             return Err(rustix::io::Errno::BADF.into());
@@ -111,8 +111,9 @@ pub(crate) fn socket_identity(socket: impl AsFd, peer: Option<SocketAddr>) -> io
 fn identity_by_addresses(socket: impl AsFd, original_peer: SocketAddr) -> io::Result<Identity> {
     let local = SocketAddr::try_from(rustix::net::getsockname(&socket)?)?;
 
-    // A socket has no peer after a reset, so the original peer is used. If the identity changed, the library
-    // would treat the descriptor as the application's and never close it.
+    // `getpeername` fails after a connection reset, so fall back on the original peer. Otherwise the identity
+    // would change, and the library would assume that the application has reused the descriptor's number, and
+    // never close the socket.
     let peer = match rustix::net::getpeername(&socket) {
         Ok(Some(peer)) => SocketAddr::try_from(peer)?,
         _ => original_peer,

@@ -55,7 +55,8 @@ impl ForkDetector {
     }
 }
 
-/// Registers functions that run before each fork, and after it in the parent and in the child.
+/// Registers functions that run before each fork, and after it in the parent and in the child. Does
+/// nothing on Windows, which has no `fork`.
 ///
 /// # Errors
 ///
@@ -64,7 +65,7 @@ impl ForkDetector {
 /// # Safety
 ///
 /// The handlers' code must stay loaded while they are registered: either the library is never unloaded, or it
-/// has called one of the functions in [`crate::unload`].
+/// has called [`crate::unload::prevent`] or [`crate::unload::register_handler`].
 pub unsafe fn register_handlers(before: Handler, in_parent: Handler, in_child: Handler) -> io::Result<()> {
     #[cfg(unix)]
     // SAFETY: the caller guarantees that the three handlers stay loaded as long as they are registered.
@@ -72,6 +73,7 @@ pub unsafe fn register_handlers(before: Handler, in_parent: Handler, in_child: H
         0 => {}
         error => return Err(io::Error::from_raw_os_error(error)),
     }
+    // Avoid a warning on Windows, where the handlers are unused.
     let _ = (before, in_parent, in_child);
     Ok(())
 }

@@ -130,6 +130,7 @@ pub fn seal(memory: &File) {
     // The error is ignored, because Linux before 5.1 doesn't support `F_SEAL_FUTURE_WRITE`.
     #[cfg(target_os = "linux")]
     let _ = fcntl_add_seals(memory, SealFlags::FUTURE_WRITE | SealFlags::SEAL);
+    // Avoid a warning on other systems, where the argument is unused.
     let _ = memory;
 }
 

@@ -21,6 +21,7 @@ pub fn prevent() {
 pub fn register_handler(handler: fn()) {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     glibc::register_handler(handler);
+    // Avoid a warning on systems without glibc, where the handler is unused.
     let _ = handler;
 }
 

@@ -227,7 +227,7 @@ fn read_key_files(
         let content = file.content()?;
 
         if let Some(der) = content.private_key {
-            keys.push(KeyMaterial::private(&der).map_err(|error| file.unusable(&error))?);
+            keys.push(KeyMaterial::from_pkcs8(&der).map_err(|error| file.unusable(&error))?);
         }
         if let Some(der) = content.public_key {
             keys.push(KeyMaterial::public(&der).map_err(|error| file.unusable(&error))?);
@@ -292,7 +292,7 @@ fn read_secret_key(
     let [path] = files else { return Err(EntryError::SeveralSecretFiles) };
 
     let content = read_entry_file(path, read_file)?;
-    KeyMaterial::secret(spec, &content).ok_or_else(|| EntryError::SecretLength {
+    KeyMaterial::from_secret_file(spec, &content).ok_or_else(|| EntryError::SecretLength {
         path: quoted_path(path),
         actual: content.len(),
         expected: spec.size as usize,

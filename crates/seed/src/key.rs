@@ -58,10 +58,12 @@ impl FromStr for KeySpec {
     fn from_str(text: &str) -> std::result::Result<Self, KeySpecError> {
         let (family, size_or_curve) = text.split_once(':').unwrap_or((text, ""));
         let size_or_curve = size_or_curve.trim();
-        // A missing or malformed size becomes 0, which every key type rejects with its own message.
+        // The size is in bits for RSA, and in bytes for secret keys. A missing or malformed size becomes 0,
+        // which each of these types rejects with its own message.
         let size: u32 = size_or_curve.parse().unwrap_or_default();
 
         let key_type = match family.trim().to_ascii_lowercase().as_str() {
+            // RSA key generation accepts only an even number of bits.
             "rsa" if (MIN_RSA_BITS..=MAX_RSA_BITS).contains(&size) && size.is_multiple_of(2) => KeyType::Rsa,
             "rsa" => return Err(KeySpecError::RsaSize),
             "aes" if [16, 24, 32].contains(&size) => KeyType::Aes,
@@ -103,7 +105,8 @@ impl KeySpec {
         }
     }
 
-    /// Returns whether a key has the specified type, size and curve.
+    /// Returns whether a key has the specified type, size and curve. `size` is in bytes for a secret key, and
+    /// in bits for any other key.
     pub(crate) fn matches(&self, key_type: KeyType, size: u32, attributes: &Attributes) -> bool {
         key_type == self.key_type
             && size == self.size
@@ -130,15 +133,16 @@ impl KeyMaterial {
     }
 
     /// Parses a private key from unencrypted, DER-encoded PKCS#8.
-    pub(crate) fn private(pkcs8: &[u8]) -> Result<Self> {
+    pub(crate) fn from_pkcs8(pkcs8: &[u8]) -> Result<Self> {
         let (key_type, attributes, key) = parse_pkcs8(pkcs8)?;
         Ok(Self { class: ObjectClass::PrivateKey, key_type, attributes, key })
     }
 
     /// Parses a secret key from a file that contains raw bytes, a line of text, or hexadecimal digits.
     ///
-    /// The first interpretation that has the size in `spec` is used. Returns `None` if none has that size.
-    pub(crate) fn secret(spec: &KeySpec, content: &[u8]) -> Option<Self> {
+    /// The first interpretation that has the size in `spec` is used. Returns `None` if none has that size, or
+    /// if that value isn't a valid key of the type in `spec`.
+    pub(crate) fn from_secret_file(spec: &KeySpec, content: &[u8]) -> Option<Self> {
         // A binary file isn't text. It then yields empty text candidates, which no key size matches.
         let text = strongroom_text::decode(content).unwrap_or_default();
         let line = text.trim_end_matches(['\r', '\n']).as_bytes();
@@ -157,7 +161,7 @@ impl KeyMaterial {
         Ok(Self { class, key_type, attributes, key })
     }
 
-    /// Returns the key's SubjectPublicKeyInfo, or `None` for a secret key.
+    /// Returns the key's SubjectPublicKeyInfo, or `None` for a secret key or if the encoding fails.
     pub fn public_key_info(&self) -> Option<Vec<u8>> {
         self.key.public_key_info().ok()
     }

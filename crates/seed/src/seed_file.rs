@@ -243,6 +243,7 @@ impl LineIndex {
 
     /// Returns the number of the line on which a value starts. The first line has the number 1.
     fn line_of<T>(&self, value: &Spanned<T>) -> usize {
+        // Count the newlines before the value. `new` collects their offsets in ascending order.
         self.newline_offsets.partition_point(|offset| *offset < value.span().start) + 1
     }
 }

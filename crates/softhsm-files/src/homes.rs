@@ -45,8 +45,8 @@ pub fn choose(home: &Path) -> PathBuf {
         .find(|path| !is_foreign(path) && path.parent().is_some_and(is_writable_with_space))
         .unwrap_or(&candidates[0]);
 
-    // Prefer a daemon that is already running at another path. A daemon of another user is accepted only if
-    // it's a shared daemon.
+    // Prefer a daemon that is already running at another path. Accept another user's daemon only if all users
+    // share the token's daemon, in which case the directory's name contains no user name.
     let is_shared = !home.to_string_lossy().contains(USER_SEPARATOR);
     let running = candidates
         .iter()

@@ -75,6 +75,7 @@ pub(crate) enum Column {
 pub enum SqliteError {
     #[error("it isn't an SQLite database")]
     NotADatabase,
+    /// Holds the page size in bytes.
     #[error("it has pages of {0} bytes")]
     InvalidPageSize(usize),
     #[error("it should have {page_count} pages of {page_size} bytes, and has {file_size} bytes")]
@@ -82,6 +83,7 @@ pub enum SqliteError {
     #[error("it has no table {0}")]
     MissingTable(&'static str),
 
+    /// Holds the page's number.
     #[error("it has no page {0}")]
     MissingPage(u32),
     #[error("its pages form a cycle")]
@@ -97,6 +99,7 @@ pub enum SqliteError {
     RowsExceedFile,
     #[error("a row has more than {MAX_COLUMNS} columns")]
     TooManyColumns,
+    /// Holds the column's serial type, the number with which SQLite encodes a value's type and length.
     #[error("a column has the unknown type {0}")]
     UnknownSerialType(u64),
 }

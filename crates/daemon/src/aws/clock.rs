@@ -36,7 +36,8 @@ impl Clock for ServiceClock {
     }
 
     fn confirmed(&self) -> Timestamp {
-        // Read the time before the lag. If the clock jumps between the two reads, the result is too early,
+        // The lag is how far the confirmed time, which decides when deletions are due, is behind the system
+        // time. Read it last: if the system clock jumps between the two reads, the result is then too early,
         // which only postpones deletions.
         let now = self.now();
         now.plus_seconds(-self.manager.confirmed_time().lag().cast_signed())

@@ -68,8 +68,9 @@ impl RunningApis {
         }
 
         if manager.uses_etcd() {
-            // Move the APIs' clusters and records to etcd, because other machines need both. Opening the
-            // records moves them, so the loop reads the records that no service will open.
+            // Move the APIs' clusters and records to etcd, because other machines need both. An API's records
+            // move when they are opened. Without a configuration, KMS and Private CA don't start, so the loop
+            // opens their records instead.
             manager.share_managed()?;
             for api in [AwsApi::Kms, AwsApi::PrivateCa] {
                 if config.is_none() && manager.home().records_of(api).exists() {
@@ -201,8 +202,8 @@ impl Drop for RunningApis {
             tracing::warn!("an HSM is still being created or deleted: the next start continues with it");
         }
 
-        // Stop the followers last. As long as they run, other machines don't take over the work on this
-        // machine's HSMs, which a worker may still be doing.
+        // Stop the threads that apply other machines' changes last. As long as they run, other machines don't
+        // take over the work on this machine's HSMs, which a worker may still be doing.
         self.followers.clear();
     }
 }

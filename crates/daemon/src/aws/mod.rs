@@ -116,8 +116,9 @@ impl Aws {
             return Ok(None);
         }
 
-        // Return a known error instead of reading the records again. A new error would choose its recovery
-        // hint again, which can download an archive, and a backup must not wait for that.
+        // If the records are known to be unavailable, return that error instead of reading them again.
+        // Choosing the recovery hint for a new error can download an archive, and the backup that requests
+        // this export must not wait for that.
         if let Some(problem) = self.problem(api)
             && matches!(problem.hint(), RecoveryHint::Restore | RecoveryHint::AcceptOlder)
             && !self.manager.may_recover(api)

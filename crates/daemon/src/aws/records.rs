@@ -87,7 +87,8 @@ fn open_local_store(manager: &ClusterManager, api: AwsApi) -> Result<SledStore, 
     manager.local_stores.check_and_watch(Part::Api(api), &store)?;
 
     manager.inventory().change(|inventory| {
-        // If the API wasn't listed, a recorded revision belongs to an earlier store.
+        // `insert` returns true if the inventory didn't list the API yet. Any revision that it has for the
+        // API then belongs to an earlier store.
         if inventory.apis.insert(api) {
             inventory.api_revisions.remove(&api);
         }

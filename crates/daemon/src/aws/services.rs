@@ -23,8 +23,9 @@ pub(super) fn open_kms(
     config: &AwsConfig,
     clock: Arc<dyn Clock>,
 ) -> Result<Kms, ApiError> {
-    // KMS opens the trail by its path, and shares any instance that is already open. Keep this instance alive
-    // until then, so that KMS gets the configured retention.
+    // The trail is the log of AWS calls, and `open_trail` sets its retention. `Kms::open` gets only the
+    // trail's path, and reuses an instance that is already open. Keep this one alive until then, so that the
+    // retention applies to KMS.
     let _trail = open_trail(manager, config);
 
     let config = KmsConfig {

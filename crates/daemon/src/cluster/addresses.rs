@@ -128,7 +128,7 @@ impl Addresses {
             Err(error) => return Err(HomeError::io("read", &file, error)),
         };
 
-        // If the file is older than the copy, it's missing the newer nodes, so add those from the copy. The
+        // The address file may be older than its second copy, so add the nodes that only the copy has. The
         // file wins for nodes that are in both. Whole clusters aren't added, because a user may have removed
         // them from the file on purpose.
         for (cluster, mut nodes) in copy.unwrap_or_default() {

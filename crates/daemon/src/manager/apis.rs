@@ -140,8 +140,8 @@ impl ClusterManager {
             return Some(records.collect());
         }
 
-        // The service isn't running. Its records are unknown if they exist, or if a restore may be writing
-        // them.
+        // The API isn't running, so it can't list its records. Report that there are none only if it has no
+        // store, and no restore can be creating one.
         if self.has_store(AwsApi::CloudHsm) || self.is_in_maintenance() {
             return None;
         }

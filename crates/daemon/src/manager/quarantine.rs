@@ -26,7 +26,8 @@ impl Quarantine {
     pub(crate) fn create(home: &Home, keys: &KeyRing) -> io::Result<Self> {
         let directory = Home::new(create_numbered_directory(&home.replaced())?);
 
-        // `save` writes only the key ring, and `install` also writes the key files.
+        // Key files that are symbolic links are kept elsewhere on purpose, and must not be copied. `save`
+        // writes only the key ring, while `install` also writes the key files.
         if are_keys_linked(home, keys) {
             keys.save(&directory)?;
         } else {

@@ -221,8 +221,8 @@ impl ClusterManager {
             return Ok(None);
         }
 
-        // Only a restart can show which keys are right. Save the daemon's keys in case they are, but only
-        // once.
+        // The key files differ from the keys that the daemon has loaded, and only a restart can show which
+        // are right. Save the loaded keys in case they are, unless an earlier call has done so.
         let saved = match &key_files.saved_in {
             Some(saved) => saved.clone(),
             None => {

@@ -64,9 +64,10 @@ impl ClusterManager {
             add_shared_slots(&mut slots, &self.share_layout(stores, &[]), &visible);
         }
 
-        // The slots are unknown if a `client.toml` has existed, its order is lost, and several clusters need
-        // a slot. The inventory may have lost its entry for the file too. Several clusters that only a local
-        // command can have created therefore also count as proof that the file has existed.
+        // The clusters' PKCS#11 slots are unknown if a `client.toml` has existed, the order of its clusters
+        // is lost, and several clusters need a slot. The inventory normally shows that the file has existed,
+        // but may have lost that entry too. As a second sign, look for several clusters that only a local
+        // `strongroom` command can have created.
         let unrecorded: Vec<_> =
             inventory.clusters.iter().filter(|(name, _)| needs_slot(name, &slots)).collect();
         let created_by_commands =
@@ -108,7 +109,7 @@ impl ClusterManager {
         stores: &SharedStores,
         order: &[String],
     ) -> impl Fn(&mut Layout) + use<> {
-        // Leave out the placeholders that only keep a slot occupied.
+        // A name that starts with `ClientFile::UNUSED` isn't a cluster. It only keeps a slot occupied.
         let slots =
             order.iter().cloned().enumerate().filter(|(_, name)| !name.starts_with(ClientFile::UNUSED));
         let mut clusters = self.inventory().get().clusters;

@@ -102,8 +102,8 @@ impl UnavailableError {
             OpenError::OtherClusterInEtcd => RecoveryHint::AcceptOtherCluster,
             OpenError::OtherCluster(_) => RecoveryHint::RestoreOrAccept,
             OpenError::InEtcd(_) => RecoveryHint::Restore,
-            // Of the errors from starting the nodes, retry only a full disk, because each attempt uses up one
-            // of the cluster's limited number of starts.
+            // Of the errors from starting the nodes, retry only a full disk. Each attempt counts as a start,
+            // and a cluster can start only `Handle::MAX_BOOTS` times.
             OpenError::Service(ServiceError::Start(HomeError::Io { error, .. }))
                 if error.kind() == std::io::ErrorKind::StorageFull =>
             {

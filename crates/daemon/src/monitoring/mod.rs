@@ -215,8 +215,9 @@ impl Monitors {
                     "the console of {} can't start: {error}; run `strongroom console`",
                     path.display()
                 );
-                // Delete the saved token, so that it never becomes valid again. If another program listens on
-                // that address, an open page may have sent the token to that program.
+                // Delete the file with the console's access token, so that the token never becomes valid
+                // again. Another program may have taken the console's address, and a page that is still open
+                // in a browser may have sent the token to that program.
                 let _ = files::remove(&path);
             }
         }

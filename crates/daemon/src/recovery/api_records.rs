@@ -103,7 +103,7 @@ pub(super) fn belongs_to_cloudhsm_api(part: &Part) -> bool {
 }
 
 /// Replaces all records of a store, in batches. The store's final revision is at least `backup_revision`, so
-/// that the store never seems older than the backup.
+/// that the store never seems older than the backup. Each item of `records` is a key and its value.
 fn replace_records(
     store: &dyn Store,
     records: impl Iterator<Item = Result<(Vec<u8>, Vec<u8>), ClusterError>>,

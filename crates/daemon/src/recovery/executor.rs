@@ -39,8 +39,9 @@ struct Run<'a> {
 /// Plans a restore, and executes the plan unless the request is a dry run.
 pub(super) fn restore(manager: &ClusterManager, request: &RestoreRequest) -> Result<Restored, RecoveryError> {
     let given_keys = request.keys.as_ref().map(parse_key_copies).transpose()?.map(Arc::new);
-    // React to replaced key files even in a dry run, which would otherwise plan a different restore than the
-    // real one. This side effect is harmless, because the backup schedule would react within seconds anyway.
+    // Check whether a user has replaced the root key files. Do so even in a dry run, which would otherwise
+    // plan a different restore than the real one. The check can change files, but the backup schedule would
+    // make the same changes within seconds anyway.
     let copied_keys = manager.reconcile_key_files()?;
 
     // Read and verify the whole archive before anything is changed, and before taking the maintenance lock,

@@ -18,6 +18,8 @@ use crate::manager::root_keys::parse_key_copies;
 /// Why the root keys can't be replaced.
 #[derive(Debug, thiserror::Error)]
 pub enum RotationError {
+    /// The daemon can't generate the new keys, because its keys come from an external source. Holds a
+    /// description of that source.
     #[error(
         "the root keys come from {0}, and the daemon never writes them: create new ones with `strongroom root-keys \
          generate --to FOLDER`, and add --keys FOLDER"

@@ -43,8 +43,8 @@ pub fn run_scheduled_backups(manager: &ClusterManager) {
 /// Moves archives to the bucket if one is configured, checks them, and deletes expired backups. A bucket can
 /// be slow, so the work is done without the maintenance lock.
 pub(crate) fn maintain_archives(manager: &ClusterManager) {
-    // Wait for a running restore to finish. It may be about to list the content of an old backup that the
-    // sweep below would delete.
+    // Take and release the maintenance lock, to wait for a running restore. That restore may be about to use
+    // an expired backup, which `sweep` below would delete.
     drop(Recovery::start(manager));
 
     let backups = manager.backups();

@@ -240,8 +240,9 @@ impl State {
     /// Assigns a handle to an object that is about to be loaded. If the handles of two IDs collide, the later
     /// object gets the next free handle.
     fn start_loading(&mut self, id: ObjectId) -> Handle {
-        // An ID is either a hash, for SoftHSM's objects, or the handle that a node once assigned. A hash is
-        // mapped into the lower half of the reserved handles, which leaves room for collisions.
+        // An ID is either a hash, for SoftHSM's objects, or the handle that a node once assigned. Hashes get
+        // the handles below `FIRST_NEW_HANDLE`. They are mapped into the lower half of that range, so that
+        // the loop below has room to resolve collisions.
         let mut handle = Handle(if id.is_hash() { 1 + id.0 % (FIRST_NEW_HANDLE / 2) } else { id.0 });
         while *self.ids.entry(handle).or_insert(id) != id {
             handle.0 += 1;

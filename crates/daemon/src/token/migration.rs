@@ -134,8 +134,8 @@ impl UnprotectedCopy {
         }
         overlay.stage_if_absent(edits);
 
-        // Check the PIN again: the overlay has a newer PIN if a script has restored the copy after an earlier
-        // migration.
+        // Check the PIN again, this time against the overlay. The overlay can have a newer PIN than the
+        // unprotected copy, if a script has put that copy back after an earlier migration.
         overlay.unlock(role, pin)
     }
 

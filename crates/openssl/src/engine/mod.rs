@@ -153,8 +153,8 @@ fn init(_structure: Opaque) -> c_int {
     let engine = engine();
     let status = engine.errors.guard_status(hsm::log_in);
 
-    // If the login has failed, the default method must generate keys in the cluster. That makes
-    // `openssl genrsa -engine cloudhsm` fail, instead of silently generating a software key.
+    // After a failed login, route all RSA key generation to the cluster, where it fails too. Otherwise
+    // `openssl genrsa -engine cloudhsm` would silently generate a software key.
     let is_logged_in = status != 0;
     let key_generation = if is_logged_in { KeyGeneration::Software } else { KeyGeneration::Cluster };
     engine.rsa.make_default(key_generation);

@@ -62,8 +62,8 @@ impl Process {
         // SAFETY: `count_fork` is never unloaded, because this library is linked with `-z nodelete`.
         unsafe { libc::pthread_atfork(None, None, Some(count_fork)) };
 
-        // The shared word makes forked children log in one at a time, and keeps them from retrying a rejected
-        // password.
+        // `shared_gate` is an atomic in memory that forked children share. Through it they log in one at a
+        // time, and don't retry a password that the cluster has rejected.
         let options =
             UserOptions { notifies_daemon: true, cluster_serial: None, shared_gate: Some(shared_word()) };
         Ok(Self { user: CryptoUser::new(client, Some(pin.login.clone()), options), id, pin })

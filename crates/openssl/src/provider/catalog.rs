@@ -68,10 +68,10 @@ impl Catalog {
                     .collect()
             }),
             SIGNATURE | CIPHER => {
-                // When a program fetches a key management without naming a provider, OpenSSL returns the
-                // first one in its cache. Using this operation adds this provider's to the cache, so cache
-                // another provider's first. OpenSSL queries the operation again whenever it has emptied the
-                // cache.
+                // When a program fetches a key management (`EVP_KEYMGMT`) without naming a provider, OpenSSL
+                // returns the first one in its cache, which shouldn't be this provider's. Signing or
+                // decrypting adds this provider's to the cache, so cache another provider's first. Whenever
+                // OpenSSL has emptied the cache, it asks for this list again.
                 for algorithm in software_algorithms(provider) {
                     provider.cache_key_management(openssl_name(algorithm));
                 }

@@ -89,7 +89,7 @@ mod tests {
         let outside = root.join("outside");
         fs::create_dir_all(outside.join("inner")).unwrap();
 
-        // The tree itself and the link are open, too.
+        // With 3 files, 5 entries are open: the files, the link and the directory `tree` itself.
         for (files, expected) in [(3, 5), (2 * MAX_HELD, MAX_HELD)] {
             fs::create_dir(&tree).unwrap();
             create_link(&outside, &tree.join("link")).unwrap();

@@ -12,8 +12,8 @@ pub(super) fn data_directory() -> PathBuf {
 }
 
 pub(super) fn state_directory() -> Option<PathBuf> {
-    // This can't be `strongroom`, as on Unix. In this directory that name belongs to the default home
-    // directory, which only a daemon or `strongroom up` should create.
+    // The name differs from the one on Unix, because here `strongroom` is the default home directory, which
+    // only a daemon or `strongroom up` should create.
     Some(local_data()?.join("strongroom-state"))
 }
 

@@ -161,7 +161,10 @@ impl Listener {
     fn accept(&self, handshakes: &mut VecDeque<Handshake>) -> io::Result<Option<Stream>> {
         match &self.socket {
             #[cfg(target_os = "linux")]
-            Socket::Unix(socket, ..) => Ok(Some(Stream::new(socket.accept()?.0))),
+            Socket::Unix(socket, ..) => {
+                let (client, _) = socket.accept()?;
+                Ok(Some(Stream::new(client)))
+            }
             #[cfg(target_os = "linux")]
             Socket::Tcp(socket) => {
                 let (client, peer) = socket.accept()?;

@@ -52,7 +52,7 @@ impl PortFile {
 
         let mut draft = PathBuf::from(path);
         draft.as_mut_os_string().push(".new");
-        // A leftover draft isn't reused, because it may have other permissions.
+        // Remove any temporary file from an earlier attempt, because it may have other permissions.
         let _ = fs::remove_file(&draft);
         files::create(&draft, PRIVATE, IfExists::Fail)?.write_all(&*content)?;
 

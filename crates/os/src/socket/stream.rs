@@ -330,13 +330,15 @@ impl Stream {
     fn try_receive(&self, buffer: &mut [u8], flags: RecvFlags) -> Result<usize, Errno> {
         #[cfg(target_os = "linux")]
         if !crate::is_portable() {
-            return Ok(recv(&self.socket, buffer, flags | RecvFlags::DONTWAIT)?.1);
+            let (_, len) = recv(&self.socket, buffer, flags | RecvFlags::DONTWAIT)?;
+            return Ok(len);
         }
 
         // Windows has no `MSG_DONTWAIT`, so poll first. Only one thread reads from a stream, so the data is
         // still there after the poll, and `recv` doesn't block.
         if self.poll(PollFlags::IN, Some(Duration::ZERO))? {
-            return Ok(recv(&self.socket, buffer, flags)?.1);
+            let (_, len) = recv(&self.socket, buffer, flags)?;
+            return Ok(len);
         }
         if self.is_read_shut_down() { Ok(0) } else { Err(Errno::WOULDBLOCK) }
     }

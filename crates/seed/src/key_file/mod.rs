@@ -190,7 +190,8 @@ impl KeyFile {
         let keys = self.distinct(Object::private_key);
         let key = self.exactly_one(ObjectKind::PrivateKey, &keys)?;
 
-        // The EC layout is the shortest pattern, and the other kinds of reference PEM contain it too.
+        // Searching for the byte pattern of an EC reference PEM is enough, because the other kinds contain
+        // that pattern too.
         if key.windows(REFERENCE_PATTERN_LEN).any(|bytes| Layout::EC.handle(bytes).is_some()) {
             return Err(KeyFileError::ReferencePem { path: self.path.clone() });
         }
@@ -232,8 +233,8 @@ impl KeyFile {
     /// format.
     fn check_all_readable(&self) -> Result<(), KeyFileError> {
         for object in &self.objects {
-            // Query `hint` for the kind that the object may contain, so that it reports an unsupported
-            // format. It reports a corrupt block for any kind.
+            // `hint` reports an unsupported format only if it's asked for the kind of content that the object
+            // may have. It reports a corrupt block for any kind.
             let kind = match object {
                 Object::Encoded(Encoded::Pkcs7, _) => ObjectKind::Certificate,
                 _ => ObjectKind::PrivateKey,

@@ -56,10 +56,10 @@ impl Overlay {
             return Pin::seal(keys, hash, epoch);
         }
 
-        // A PIN record is normally sealed under a value that SoftHSM overwrites when it changes the PIN,
-        // which revokes the record. SoftHSM's files have no user PIN here, so the record could never be
-        // revoked, and therefore must not contain SoftHSM's token key. That key isn't needed, because a token
-        // without a user PIN has no private objects.
+        // SoftHSM's files have no user PIN. A PIN record is normally encrypted under a value that SoftHSM
+        // overwrites when it changes that PIN, which revokes the record. This record can never be revoked
+        // that way, so leave SoftHSM's token key out of it. That key isn't needed, because a token without a
+        // user PIN has no private objects.
         Pin::seal(&keys.without_token_key(), hash, epoch)
     }
 
@@ -136,8 +136,8 @@ impl Overlay {
     /// matches `pin` becomes the role's only PIN.
     fn resolve_tentative_pin(&mut self, role: Role, mut record: Pin, pin: &[u8]) -> Option<Keys> {
         let (keys, write) = match self.unlock_with_softhsm_pin(role, pin) {
-            // SoftHSM's PIN can win only if its keys decrypt the overlay's objects, which would otherwise be
-            // lost.
+            // `pin` is SoftHSM's PIN. Delete the tentative record only if the keys from SoftHSM's PIN decrypt
+            // the overlay's objects, which would otherwise be lost.
             Some(keys) if self.is_readable_with(&keys) => {
                 (keys, Write { key: self.pin_record_key(role), value: None })
             }

@@ -137,7 +137,7 @@ impl Pin {
         let [SEALED_RECORD, sealed @ ..] = record else { return Self::decode_plain(record) };
 
         let plain = record_sealing_key(softhsm_key).open(NO_AAD, sealed).ok()?;
-        // Only records with a derived overlay key are sealed.
+        // `encode` seals a record only if `has_derived_keys` is true.
         Some(Self { has_derived_keys: true, ..Self::decode_plain(&plain)? })
     }
 
@@ -154,7 +154,8 @@ impl Pin {
         Some(Self {
             epoch: u64::from_le_bytes(*epoch),
             is_tentative: *is_tentative != 0,
-            // A longer value also contains SoftHSM's token key, from which the overlay key was then derived.
+            // If `sealed_keys` is longer than an encrypted overlay key, it also contains SoftHSM's token key,
+            // from which the overlay key was derived.
             has_derived_keys: sealed_keys.len() > OVERLAY_KEY_LEN + SealingKey::OVERHEAD,
             parameters,
             sealed_keys,

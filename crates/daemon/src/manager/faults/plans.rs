@@ -87,8 +87,9 @@ impl ClusterManager {
             FaultPlanCommand::Load { source, text } => self.load_plan(cluster, source, &text, scope)?,
             FaultPlanCommand::Status => self.plan_status(cluster)?,
             FaultPlanCommand::Clear => self.clear_plan(cluster)?,
-            // A confined client can't nest plans. When a new cluster starts, `end_plans_that_affect` checks
-            // only the client's last plan, and would miss a suspended one.
+            // A client whose faults must stay in its cluster can't nest plans, because nesting suspends the
+            // earlier plan. `end_plans_that_affect`, which protects a new cluster from such a client's
+            // faults, checks only the client's last plan.
             FaultPlanCommand::LoadNested { .. } | FaultPlanCommand::ClearNested
                 if scope == FaultScope::Cluster =>
             {
@@ -116,8 +117,8 @@ impl ClusterManager {
         let allowed_service = Arc::downgrade(&service);
         let name = cluster.to_owned();
         let handler: Arc<Handler> = Arc::new(move |request| {
-            // Compare the pointers, so that a later cluster with the same name doesn't inherit the
-            // permission.
+            // Remote faults were allowed for one cluster, not for its name. Compare the pointers, so that a
+            // later cluster with the same name doesn't accept them.
             if let Some(manager) = manager.upgrade()
                 && manager
                     .service(&name)
@@ -165,8 +166,8 @@ impl ClusterManager {
         let service = self.service(cluster)?;
         if scope == FaultScope::Cluster {
             plan.check_confined(self.neighbors_of(cluster)).map_err(PlanError::Invalid)?;
-            // Clear the suspended plans too. Only the last confined plan is checked when a new cluster
-            // starts, so no earlier one may remain.
+            // Clear the suspended plans too. When a new cluster starts, `end_plans_that_affect` checks only
+            // the plan that is loaded here, and would miss an earlier one that affects that cluster.
             self.clear_plan(cluster)?;
         }
 
@@ -425,7 +426,8 @@ impl ClusterManager {
             Event::Stop(nodes) => inject(service, nodes, Fault::Start, cause)?,
             Event::Disconnect(nodes) if is_start => inject(service, nodes, Fault::Cut, cause)?,
             Event::Disconnect(nodes) => inject(service, nodes, Fault::Heal, cause)?,
-            // The check at load time isn't enough, because the cluster may have moved to etcd since.
+            // A full disk can't be simulated for a cluster in etcd. Check that again here, because the
+            // cluster may have moved to etcd since the plan was loaded.
             Event::FullDisk if is_start && service.cluster().is_shared() => {
                 return Err(EventError::NoDisk { cluster: service.cluster().name().to_owned() });
             }
@@ -444,7 +446,7 @@ impl ClusterManager {
             Event::RemoveToken if is_start => service.remove_token(),
             Event::RemoveToken => service.interceptor().token.insert(),
             Event::DamageBackup if is_start => self.corrupt_backup(service.cluster().name())?,
-            // The corruption is permanent.
+            // The end of this event undoes nothing: the backup stays corrupt.
             Event::DamageBackup => {}
         }
         Ok(())

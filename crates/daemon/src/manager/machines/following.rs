@@ -181,8 +181,9 @@ impl ClusterManager {
         let problems = self.clusters.problems();
 
         for name in &messages.clusters {
-            // Don't retry if etcd has a different cluster under this name. The result would be the same, and
-            // each attempt would use up one of the cluster's limited number of starts.
+            // Don't retry if etcd has a different cluster under this name, because the result would be the
+            // same. Each attempt also counts as a start, and a cluster can start only `Handle::MAX_BOOTS`
+            // times.
             let is_other_cluster =
                 problems.get(name).is_some_and(|problem| problem.hint() == RecoveryHint::AcceptOtherCluster)
                     && !messages.replaced.contains(name);
@@ -222,15 +223,16 @@ impl ClusterManager {
     /// is unknown.
     fn fate_of(&self, stores: &SharedStores, name: &str) -> Option<Fate> {
         let fate = stores.fate(name, self.inventory().get().serial(name));
-        // A rollback of etcd doesn't count either. The cluster's store then stops by itself, and the cluster
-        // must remain registered, so that a backup can save the changes that it has in memory.
+        // Also return `None` if etcd was rolled back to an older state. The cluster's store then stops by
+        // itself, and the cluster must remain registered, so that a backup can save the changes that it has
+        // in memory.
         fate.ok().filter(|fate| !matches!(fate, Fate::Present | Fate::RolledBack))
     }
 
     /// Returns whether a cluster is gone from etcd because it was deleted on purpose.
     fn is_deleted(&self, name: &str, fate: Fate) -> bool {
-        // A cluster that the inventory doesn't list isn't expected. `remove` changes only a copy of the
-        // inventory.
+        // The inventory lists the clusters that should exist, so an unlisted one counts as deleted. `remove`
+        // changes only a copy of the inventory.
         let Some(listed) = self.inventory().get().clusters.remove(name) else { return true };
         if fate == Fate::GivenUp {
             return true;

@@ -178,7 +178,8 @@ fn finish_move(
         return Ok(Location::Home);
     }
 
-    // Keep the copy in etcd only if a move to etcd has completed its last commit.
+    // Both copies are left from an interrupted move. Keep the one in etcd only if the move had reached its
+    // last step, which the marker file shows, and has written the whole cluster.
     let marker = move_marker(home, name);
     let location = if marker.exists() && Cluster::is_complete(&snapshot) {
         deletion::mark(home, name)

@@ -143,8 +143,8 @@ fn skip_lost_numbers(home: &Home, name: &str, cluster: &Cluster) -> Result<(), C
         return Ok(());
     }
 
-    // Skip once for each time that the store was accepted, because the lost changes may include earlier
-    // skips.
+    // Skip a range of handles for each time that an older state was accepted. Skipping is itself a change to
+    // the store, so the earlier skips may have been lost too.
     for _ in 0..SledStore::times_accepted(&home.cluster(name)).max(1) {
         cluster.skip_numbers()?;
     }
@@ -255,8 +255,8 @@ pub(crate) fn cluster_names(home: &Home) -> Result<ClusterNames, HomeError> {
 /// of the cluster's files.
 fn path_prefix(path: &Path, error: &ClusterError) -> String {
     match error {
-        // Compare bytes rather than path components, so that the commit marker beside the directory matches
-        // too.
+        // Compare bytes rather than path components, so that the store's `.witness` file matches too. That
+        // file is beside the directory, and its name starts with the directory's name.
         ClusterError::Store(
             StoreError::Io { file, .. } | StoreError::Damaged { file, .. } | StoreError::Behind { file, .. },
         ) if file.as_os_str().as_encoded_bytes().starts_with(path.as_os_str().as_encoded_bytes()) => {

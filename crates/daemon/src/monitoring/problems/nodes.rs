@@ -108,7 +108,8 @@ impl Nodes {
 
 impl Group<'_> {
     fn matches(&self, node: &Condition) -> bool {
-        // The other faults of a node that is down aren't reported, so they needn't match.
+        // For a node that is down, `problem` reports the state but not the faults. Compare the faults only
+        // for running nodes.
         let has_same_faults = node.state != NodeState::Running || node.faults == self.condition.faults;
         node.state == self.condition.state && node.cause == self.condition.cause && has_same_faults
     }

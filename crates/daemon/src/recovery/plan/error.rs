@@ -5,22 +5,29 @@ use std::path::PathBuf;
 /// Why a restore can't start. Nothing has been changed when one of these errors occurs.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestorePlanError {
+    /// The user has asked for a single cluster, and a working cluster has its name. Either `--replace` is
+    /// missing, or the cluster belongs to KMS or Private CA and there is nothing to restore.
     #[error("a cluster with this name already exists")]
     Exists,
+    /// The cluster that would be replaced is shared through etcd. Holds the cluster's name.
     #[error("cluster {0} is in etcd, where other machines use it: restore the backup under another --name")]
     InEtcd(String),
+    /// The working cluster that would be replaced isn't empty. `objects` is its number of objects.
     #[error(
         "cluster {name} has objects ({objects}), and --replace replaces only a cluster without any: choose another --name"
     )]
     HasObjects { name: String, objects: u64 },
+    /// The backup lacks the requested part. Holds a description of that part.
     #[error("the backup doesn't contain {0}: `strongroom backup verify` shows what it contains")]
     NotInImage(String),
+    /// The backup has no cluster `name`, and the user must say which of `choices` to restore under that name.
     #[error(
         "the backup has no cluster {name}: name the one to copy with {}. Nothing was changed",
         choices.iter().map(|choice| format!("--cluster {choice}")).collect::<Vec<_>>().join(" or ")
     )]
     NoSource { name: String, choices: Vec<String> },
-    /// The backup's cluster has the name of an unavailable cluster, but not its serial number.
+    /// The backup's cluster has the name of an unavailable cluster, but is a different cluster. `here` and
+    /// `in_backup` are their serial numbers.
     #[error(
         "the backup has another cluster than the one here that is named {name}: its serial number is {in_backup}, not \
          {here}. Use the backup that `strongroom status` names, or add --replace to put the other cluster in its place. \
@@ -31,14 +38,19 @@ pub enum RestorePlanError {
         "this backup is from before Strongroom 0.3, and doesn't have its cluster's name: add --name NAME"
     )]
     NoName,
-    /// The data to be replaced is unavailable, but probably intact. The string explains how to recover it.
+    /// The data to be replaced is unavailable, but can probably be recovered without a restore, and
+    /// `--replace` is missing. Holds the advice on how to recover it.
     #[error("{0}. A restore would lose its latest changes: if you want that, add --replace")]
     Intact(String),
+    /// The restore would overwrite data, or replace the root keys that the data needs. Holds a description of
+    /// that data, or the ID of a backup.
     #[error(
         "this home directory has {0}, which isn't from the backup, and a restore never overwrites data: restore into a \
          new directory with --home, or restore one cluster with --name. Nothing was changed"
     )]
     OtherData(String),
+    /// An empty cluster has the name of one of the backup's clusters, or uses root keys that the restore
+    /// replaces, and `--replace` is missing. Holds the empty cluster's name.
     #[error(
         "cluster {0} already exists. It has no objects, so you can add --replace to put the backup in its place"
     )]
@@ -48,11 +60,14 @@ pub enum RestorePlanError {
          then run `strongroom store move`. Nothing was changed"
     )]
     OtherKeysInEtcd,
-    /// The restore needs other root keys, but the daemon's keys come from an external source.
+    /// The restore needs other root keys, but the daemon's keys come from an external source. Holds the whole
+    /// message.
     #[error("{0}")]
     FixedKeys(String),
+    /// A restored cluster would have an invalid name, label or list of nodes. Holds the whole message.
     #[error("{0}")]
     InvalidOptions(String),
+    /// The home directory's disk has too little free space. `needed` and `free` are in bytes.
     #[error(
         "the restore needs {} MiB in {}, and {} MiB are free: free some space, and run the command again. Nothing was \
          changed", needed >> 20, home.display(), free >> 20

@@ -16,8 +16,8 @@ impl Planner<'_> {
         let mut restored = if plan.has_files { backup.clone() } else { SavedPasswords::default() };
         for step in &plan.clusters {
             let name = &step.options.name;
-            // A clone (a cluster that isn't restored in place) receives the backup's passwords only if they
-            // must replace those of an earlier cluster with its name.
+            // A cluster that is restored in place gets its saved passwords from the backup. A clone gets them
+            // only if the file has outdated passwords under the clone's name.
             if (step.options.is_in_place || existing.get(name).is_some())
                 && let Some(secrets) = backup.get(&self.archive.clusters[step.index].name)
             {

@@ -19,8 +19,8 @@ impl Planner<'_> {
             return Ok(());
         }
 
-        // For a single cluster, keep the current keys unless adopting the backup's affects nothing else. That
-        // cluster can be re-encrypted under the current keys instead.
+        // The backup has other root keys. A restore of a single cluster adopts them only if that affects
+        // nothing else. Otherwise the current keys stay, and the cluster is re-encrypted under them.
         let displaced = self.displaced_by_adoption(plan);
         let affects_nothing_else = displaced.as_ref().is_ok_and(Vec::is_empty);
         if plan.is_single && !affects_nothing_else {

@@ -62,9 +62,9 @@ pub(super) fn filter_client_config(content: &Blob, clusters: &[String], sockets:
         file.remove_other_keys().iter().map(|key| strongroom_text::abbreviate(key)).collect();
     let names = file.slots();
 
-    // Find the socket directories of the home directory that was backed up. Sockets in them are redirected
-    // without a warning. That also covers the table of a deleted cluster, which remains in the file so that
-    // the later slots don't shift.
+    // Find the socket directories of the home directory that was backed up. The loop below redirects sockets
+    // in these directories without a warning. That includes the sockets of a deleted cluster, whose entry
+    // remains in `client.toml` so that the later PKCS#11 slots don't shift.
     let in_archive = names.iter().enumerate().filter(|(_, name)| clusters.contains(name));
     let previous_directories: Vec<_> =
         in_archive.flat_map(|(slot, _)| file.socket_directories(slot)).collect();

@@ -71,7 +71,8 @@ pub(super) fn create(path: &Path, mode: u32, if_exists: IfExists, open_mode: Ope
     rights |= if open_mode == OpenMode::ReadWrite { FILE_GENERIC_READ } else { FILE_READ_ATTRIBUTES };
 
     let (disposition, flags) = match if_exists {
-        // The flag keeps Windows from following a symbolic link, so a link counts as an existing file.
+        // `FILE_FLAG_OPEN_REPARSE_POINT` keeps Windows from following a symbolic link, so a link counts as an
+        // existing file.
         IfExists::Fail => (CREATE_NEW, FILE_FLAG_OPEN_REPARSE_POINT),
         _ => (OPEN_ALWAYS, 0),
     };
@@ -366,7 +367,8 @@ unsafe fn file_from_handle(handle: HANDLE) -> io::Result<File> {
 /// Converts a path to the absolute, null-terminated UTF-16 form that Win32 functions take. A long path gets
 /// the prefix `\\?\`.
 fn wide_path(path: &Path) -> io::Result<Vec<u16>> {
-    // `absolute` also replaces slashes with backslashes. After the prefix, a slash would be part of a name.
+    // `absolute` also replaces slashes with backslashes. That is needed because, after the prefix `\\?\`,
+    // Windows would treat a slash as part of a name.
     let path = std::path::absolute(path)?;
     let plain = wide(path.as_os_str());
     // A null character before the terminator would cut the path short.

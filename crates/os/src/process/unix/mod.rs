@@ -106,7 +106,7 @@ pub(super) fn on_stop_signals(mut handler: impl FnMut(StopSignal) + Send + 'stat
 pub(super) fn flag_first_stop_signal(is_stopping: &Arc<AtomicBool>) -> io::Result<()> {
     for signal in STOP_SIGNALS {
         // The actions run in this order. The first one terminates the process if an earlier signal has set
-        // the flag, so it must run before the second one sets the flag for this signal.
+        // `is_stopping`, so it must run before the second one sets `is_stopping` for this signal.
         flag::register_conditional_default(signal, Arc::clone(is_stopping))?;
         flag::register(signal, Arc::clone(is_stopping))?;
     }

@@ -77,7 +77,8 @@ impl Foreground {
             },
         };
 
-        // Unlike on Unix, the parent can write the ID: if it's killed first, the job object kills the child.
+        // Tell the watchdog the child's process ID. On Unix the child does that, in case the parent is killed
+        // first. Here the job object would then kill the child.
         if let Some(mut watchdog) = watchdog {
             let _ = writeln!(watchdog, "{}", child.id());
         }

@@ -117,7 +117,7 @@ extern "system" fn dispatch(event: u32) -> i32 {
 pub(super) fn keep_new_files_private() {}
 
 pub(super) fn disable_core_dumps() -> io::Result<()> {
-    // The flag prevents Windows Error Reporting from being invoked after a crash.
+    // `SEM_NOGPFAULTERRORBOX` prevents Windows Error Reporting from being invoked after a crash.
     // SAFETY: `GetErrorMode` and `SetErrorMode` only take and return flags, and have no preconditions.
     unsafe { SetErrorMode(GetErrorMode() | SEM_NOGPFAULTERRORBOX) };
     Ok(())

@@ -15,8 +15,8 @@ use crate::error::{CliError, ErrorCode};
 /// The initial capacity of a line buffer, in bytes. A line can contain a password, and growing the buffer
 /// would leave a copy in freed memory, so the capacity is enough for nearly all lines.
 const LINE_CAPACITY: usize = 1024;
-/// The exclusive limit on a line's length in bytes, counted up to and including the byte 0x0a. It's large
-/// because a line of interactive mode can contain data in base64.
+/// The maximum length of a line in bytes, including its line ending. It's large because a line of interactive
+/// mode can contain data in base64.
 const MAX_LINE_LEN: usize = 16 << 20;
 
 thread_local! {
@@ -55,10 +55,10 @@ fn read_line(
 
     let encoding = detected_encoding.unwrap_or(Encoding::Utf8);
 
-    // A UTF-8 byte-order mark is kept (see `next_line`), and a UTF-16 one is skipped. The encoding is already
-    // known, so `detect` only measures the mark, which is 0 bytes long if this line has none.
-    let (_, bom_len) = Encoding::detect(&bytes);
-    let text_start = if encoding == Encoding::Utf8 { 0 } else { bom_len };
+    // A UTF-8 byte-order mark is kept (see `next_line`), and a UTF-16 one is skipped. Bytes that look like
+    // another encoding's mark are ordinary text in UTF-16.
+    let (bom_encoding, bom_len) = Encoding::detect(&bytes);
+    let text_start = if encoding != Encoding::Utf8 && bom_encoding == encoding { bom_len } else { 0 };
 
     // A decoding error's message has no subject, as in "isn't text in UTF-8", so "it" is put in front.
     let mut line = encoding
@@ -83,7 +83,7 @@ fn read_line_bytes(
         if reader.by_ref().take(read_limit).read_until(b'\n', &mut bytes)? == 0 {
             break;
         }
-        if bytes.len() >= MAX_LINE_LEN {
+        if bytes.len() > MAX_LINE_LEN {
             let message = format!("a line has more than {} MiB", MAX_LINE_LEN >> 20);
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
@@ -133,6 +133,19 @@ mod tests {
             assert_eq!(lines(&wide).unwrap(), expected);
         }
         assert!(lines(b"").unwrap().is_empty());
+    }
+
+    #[test]
+    fn utf_16_line_that_starts_like_a_utf_8_mark_stays_whole() {
+        // The second line starts with the bytes EF BB BF.
+        let input: Vec<u8> = "\u{feff}a\n\u{bbef}\u{bf}b".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(lines(&input).unwrap(), ["a", "\u{bbef}\u{bf}b"]);
+    }
+
+    #[test]
+    fn line_of_maximum_length_is_accepted() {
+        let mut input = io::BufReader::new(io::repeat(b'x').take(MAX_LINE_LEN as u64));
+        assert_eq!(read_line_bytes(&mut input, &mut None).unwrap().len(), MAX_LINE_LEN);
     }
 
     #[test]

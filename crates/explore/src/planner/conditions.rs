@@ -86,14 +86,19 @@ impl<'a> Conditions<'a> {
         let numbers = if self.uses_session { call.process_number.zip(call.session_number) } else { None };
         Selector {
             session: numbers.map(|(process, session)| SessionSelector { process, session }),
-            // A fault's `mechanism` must name a PKCS#11 mechanism, and those names start with `CKM_`.
             mechanism: call
                 .mechanism
                 .as_deref()
-                .filter(|name| self.uses_mechanism && name.starts_with("CKM_")),
+                .filter(|name| self.uses_mechanism && is_known_mechanism(name)),
             key: call.key.as_deref().filter(|label| self.labels.contains(label)),
         }
     }
+}
+
+/// Returns whether a fault plan accepts `name` as a mechanism. A recording can also contain mechanisms that
+/// Strongroom doesn't know, with names such as `CKM_0x80001234`.
+fn is_known_mechanism(name: &str) -> bool {
+    strongroom_model::mechanisms_and_aliases().any(|spec| spec.name == name)
 }
 
 /// Returns the numbers of each call that a plan can fail, by the call's index in the recording.

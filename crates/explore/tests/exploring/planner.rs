@@ -96,6 +96,17 @@ fn calls_that_change_their_order_are_named_by_more_conditions() {
 }
 
 #[test]
+fn plan_for_a_call_with_an_unknown_mechanism_loads() {
+    let (unknown, known) = ("C_SignInit,mechanism:CKM_0x80001234", "C_SignInit,mechanism:CKM_ECDSA");
+    let baselines = [format!("{known} {unknown}"), format!("{unknown} {known}")];
+
+    let plans = plans(&only(FailureKind::Error), &[&baselines[0], &baselines[1]]);
+    let texts: Vec<_> = plans.required.iter().chain(&plans.optional).map(|plan| &plan.text).collect();
+    assert!(texts.iter().any(|text| text.contains("\"C_SignInit\"\nnth = 2\n")), "{texts:#?}");
+    assert!(texts.iter().all(|text| !text.contains("mechanism = \"CKM_0x")), "{texts:#?}");
+}
+
+#[test]
 fn only_tests_with_a_new_kind_of_call_are_required() {
     let call = |function: &str, process: u32| {
         let members = r#""time":"2026-01-01T00:00:00.0Z","duration_us":1,"thread":1,"result":"CKR_OK","nth":1,"plan":"explore-1""#;

@@ -237,6 +237,8 @@ struct Altered {
     etcd: Arc<MemoryEtcd>,
     ahead: u64,
     is_full: AtomicBool,
+    /// Whether the next write makes etcd full. That write is executed, but returns the error.
+    is_nearly_full: AtomicBool,
     /// Whether requests get no answer, and those that reach etcd later.
     is_late: AtomicBool,
     late: Mutex<Vec<Transaction>>,
@@ -267,6 +269,10 @@ impl EtcdClient for Altered {
     fn transact(&self, transaction: &Transaction) -> Result<TxnResponse, EtcdError> {
         self.calls.fetch_add(1, Ordering::Relaxed);
         let writes = transaction.then.iter().any(|operation| matches!(operation, Operation::Put(..)));
+        if writes && self.is_nearly_full.swap(false, Ordering::Relaxed) {
+            self.etcd.transact(transaction)?;
+            self.is_full.store(true, Ordering::Relaxed);
+        }
         if writes && self.is_full.load(Ordering::Relaxed) {
             return Err(EtcdError::Full);
         }
@@ -352,6 +358,20 @@ fn while_etcd_is_full_daemons_still_answer() {
     assert!(calls < 80, "{calls} calls in 6 seconds don't let etcd recover");
     client.is_full.store(false, Ordering::Relaxed);
     one.commit(0, &[put("a", b"1")]).unwrap();
+}
+
+#[test]
+fn commit_that_fills_etcd_is_reported_as_executed() {
+    let client = Arc::new(Altered::skipping_waits(&Arc::default()));
+    let one = open_at(&client, 1, &[1], &MemoryMarker::default()).unwrap();
+    one.set_applied(one.load().unwrap().revision);
+
+    client.is_nearly_full.store(true, Ordering::Relaxed);
+    assert_eq!(one.commit(0, &[put("a", b"1")]).unwrap(), 1);
+    assert!(matches!(one.commit(1, &[put("b", b"2")]), Err(StoreError::EtcdFull)));
+
+    client.is_full.store(false, Ordering::Relaxed);
+    assert_eq!(one.commit(1, &[put("b", b"2")]).unwrap(), 2);
 }
 
 #[test]

@@ -154,6 +154,8 @@ impl EtcdStore {
                     None => return Ok(Outcome::Retry),
                 }
             }
+            // The transaction that crosses etcd's quota can be executed although it returns this error.
+            Err(EtcdError::Full) => self.executed_at(commit_id)?.ok_or(StoreError::EtcdFull)?,
             Err(error) => return Err(error.into()),
         };
 
@@ -252,6 +254,20 @@ impl EtcdStore {
 
         inner.fence_revision = inner.fence_revision.max(fence.mod_revision);
         Ok(())
+    }
+
+    /// Returns the etcd revision of a commit to which etcd has responded, or `None` if it wasn't executed.
+    /// This only reads the fence, so it works while etcd is full.
+    fn executed_at(&self, commit_id: [u8; 16]) -> Result<Option<EtcdRevision>, StoreError> {
+        let then = vec![Operation::Get(self.keys.fence.clone())];
+        let response = self
+            .client
+            .transact(&Transaction { then, ..Transaction::default() })
+            .map_err(|error| unknown_outcome_error(&error.to_string()))?;
+
+        let Some(fence) = response.record(&self.keys.fence) else { return Ok(None) };
+        let was_executed = decode::<Fence>(&fence.value)?.commit == commit_id;
+        Ok(was_executed.then_some(fence.mod_revision))
     }
 
     /// Determines whether a commit that got no response was executed. If it wasn't, this overwrites the fence

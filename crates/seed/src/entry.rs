@@ -230,7 +230,7 @@ fn read_key_files(
             keys.push(KeyMaterial::from_pkcs8(&der).map_err(|error| file.unusable(&error))?);
         }
         if let Some(der) = content.public_key {
-            keys.push(KeyMaterial::public(&der).map_err(|error| file.unusable(&error))?);
+            keys.push(KeyMaterial::from_spki(&der).map_err(|error| file.unusable(&error))?);
         }
 
         for certificate in content.certificates {

@@ -116,7 +116,7 @@ impl KeySpec {
 
 impl KeyMaterial {
     /// Parses a public key from a DER-encoded SubjectPublicKeyInfo.
-    pub fn public(public_key_info: &[u8]) -> Result<Self> {
+    pub fn from_spki(public_key_info: &[u8]) -> Result<Self> {
         let (key_type, attributes) = from_public_key_info(public_key_info)?;
         Self::from_attributes(ObjectClass::PublicKey, key_type, attributes)
     }

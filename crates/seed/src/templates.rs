@@ -64,7 +64,7 @@ impl Entry {
 
         let public_key_info = material.key.public_key_info()?;
         if class == PublicKey {
-            return Ok(KeyMaterial::public(&public_key_info)?.import_attributes());
+            return Ok(KeyMaterial::from_spki(&public_key_info)?.import_attributes());
         }
 
         let subject =

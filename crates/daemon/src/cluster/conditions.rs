@@ -77,7 +77,7 @@ impl ClusterService {
         };
 
         let mark = Mark::new(MarkKind::Commit, text).because(cause);
-        self.interceptor.timeline.mark_again(mark, Moment::from_instant(commit.begun));
+        self.interceptor.timeline.mark_or_merge(mark, Moment::from_instant(commit.begun));
     }
 
     /// Compares the nodes with their recorded conditions, and marks each change in the timeline. `cause`

@@ -187,7 +187,7 @@ impl ClusterService {
 
     /// Returns how many times each kind of fault has fired.
     pub(crate) fn fired_fault_counts(&self) -> BTreeMap<&'static str, u64> {
-        self.interceptor.faults_happened()
+        self.interceptor.fired_fault_counts()
     }
 
     /// Returns the number of faults in the cluster's nodes and in its fault plan.

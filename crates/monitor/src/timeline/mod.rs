@@ -127,7 +127,7 @@ impl Timeline {
 
     /// Adds a mark, or merges it into a recent identical mark if there is one. Use this instead of
     /// [`Self::mark`] for an event that can happen many times per second, including its first occurrence.
-    pub fn mark_again(&self, mark: Mark, moment: Moment) {
+    pub fn mark_or_merge(&self, mark: Mark, moment: Moment) {
         self.marks.lock().add_or_merge(mark, moment);
     }
 

@@ -162,7 +162,7 @@ fn errors_are_unknown_while_no_node_answers() {
 fn repetitions_extend_a_mark() {
     let timeline = Timeline::default();
     for second in [1, 5, 14, 30] {
-        timeline.mark_again(Mark::new(MarkKind::Fault, "again"), at(second * 1000));
+        timeline.mark_or_merge(Mark::new(MarkKind::Fault, "again"), at(second * 1000));
     }
     timeline.mark(Mark::new(MarkKind::Stop, "once"), at(3000));
     let marks = |seconds, now| {

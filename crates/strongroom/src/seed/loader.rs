@@ -155,7 +155,7 @@ impl<'a> Loader<'a> {
             Some(KeySource::Generated(spec)) => {
                 local_key = match comparison.get(PrivateKey).and_then(StoredObject::public_key_info) {
                     // The private key is already stored, so just its public key is missing.
-                    Some(info) => KeyMaterial::public(&info)?,
+                    Some(info) => KeyMaterial::from_spki(&info)?,
                     // The entry needs a self-signed certificate, which this process signs. That takes the
                     // private key, so the key is generated here instead of in the cluster.
                     None if missing.contains(&ObjectClass::Certificate) => KeyMaterial::generate(spec)?,

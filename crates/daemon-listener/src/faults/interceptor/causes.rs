@@ -85,8 +85,8 @@ impl ClusterInterceptor {
         if lost_node != node {
             let text = format!("A client lost node {} and failed over to another node", lost_node.0);
             let mark = Mark { node: Some(lost_node), ..Mark::new(MarkKind::Failover, text) };
-            // `mark_again` merges identical marks, so clients that fail over together share one mark.
-            self.timeline.mark_again(mark, Moment::now());
+            // `mark_or_merge` merges identical marks, so clients that fail over together share one mark.
+            self.timeline.mark_or_merge(mark, Moment::now());
         }
     }
 
@@ -109,12 +109,12 @@ impl ClusterInterceptor {
     pub fn record_fired(&self, fault: &Fault) {
         self.count_fault(fault.kind());
         let mark = Mark::new(MarkKind::Fault, format!("The fault in line {} of the plan fired", fault.line));
-        self.timeline.mark_again(mark.because(abbreviate(&fault.text)), Moment::now());
+        self.timeline.mark_or_merge(mark.because(abbreviate(&fault.text)), Moment::now());
     }
 
     /// Returns the totals of [`Self::count_fault`]: how many times each of the [`FAULT_KINDS`] has fired,
     /// with 0 for kinds that haven't fired.
-    pub fn faults_happened(&self) -> BTreeMap<&'static str, u64> {
+    pub fn fired_fault_counts(&self) -> BTreeMap<&'static str, u64> {
         let counts = self.causes.fault_counts.lock();
         FAULT_KINDS.iter().map(|kind| (*kind, counts.get(kind).copied().unwrap_or(0))).collect()
     }

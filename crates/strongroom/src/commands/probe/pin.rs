@@ -20,9 +20,9 @@ use crate::system::libraries;
 const PROBE_PIN_VARIABLE: &str = "STRONGROOM_PROBE_PIN";
 /// The environment variable with which other commands log in to a cluster, as `user:password`. The probe
 /// falls back to this variable if [`PROBE_PIN_VARIABLE`] isn't set.
-const COMMAND_PIN_VARIABLE: &str = "STRONGROOM_PIN";
+const LOGIN_PIN_VARIABLE: &str = "STRONGROOM_PIN";
 /// The other environment variables that can contain a cluster's PIN.
-const CLUSTER_PIN_VARIABLES: [&str; 4] =
+const OTHER_PIN_VARIABLES: [&str; 4] =
     ["CLOUDHSM_PIN", "PKCS11_PIN", "DESTINATION_STRONGROOM_PIN", "DESTINATION_CLOUDHSM_PIN"];
 
 /// Where the probe gets the device's user PIN.
@@ -36,7 +36,7 @@ pub(super) enum PinSource {
         pin: Zeroizing<String>,
     },
     Prompt {
-        /// Whether [`COMMAND_PIN_VARIABLE`] is set, but is ignored because it looks like a cluster's PIN.
+        /// Whether [`LOGIN_PIN_VARIABLE`] is set, but is ignored because it looks like a cluster's PIN.
         ignores_cluster_pin: bool,
     },
 }
@@ -45,18 +45,18 @@ impl PinSource {
     /// Chooses the source of the PIN. Fails if an environment variable supplies a PIN although the token has
     /// a PIN pad.
     pub(super) fn choose(options: &Options, token: &TokenDescription) -> Result<Self, CliError> {
-        // A cluster's PIN must not reach another vendor's module. Such a PIN has the form `user:password`,
-        // but there's no way to check whether some cluster has that user. So any `STRONGROOM_PIN` with a
-        // colon is treated as a cluster's PIN, and is sent only to Strongroom's own module.
-        let command_pin = non_empty_variable(COMMAND_PIN_VARIABLE);
-        let ignores_cluster_pin = command_pin.as_ref().is_some_and(|pin| pin.contains(':'))
-            && !is_own_module(options.module.as_ref());
-
         if let Some(pin) = non_empty_variable(PROBE_PIN_VARIABLE) {
             return Self::from_variable(PROBE_PIN_VARIABLE, pin, token);
         }
-        if !ignores_cluster_pin && let Some(pin) = command_pin {
-            return Self::from_variable(COMMAND_PIN_VARIABLE, pin, token);
+
+        // A cluster's PIN must not reach another vendor's module. Such a PIN has the form `user:password`,
+        // but there's no way to check whether some cluster has that user. So any `STRONGROOM_PIN` with a
+        // colon is treated as a cluster's PIN, and is sent only to Strongroom's own module.
+        let login_pin = non_empty_variable(LOGIN_PIN_VARIABLE);
+        let ignores_cluster_pin = login_pin.as_ref().is_some_and(|pin| pin.contains(':'))
+            && !is_own_module(options.module.as_ref());
+        if !ignores_cluster_pin && let Some(pin) = login_pin {
+            return Self::from_variable(LOGIN_PIN_VARIABLE, pin, token);
         }
 
         Ok(if options.read_only {
@@ -93,7 +93,7 @@ impl PinSource {
             Self::Variable { name, .. } => format!("It comes from {name}."),
             Self::Prompt { ignores_cluster_pin: false } => "The probe asks for it.".to_owned(),
             Self::Prompt { ignores_cluster_pin: true } => {
-                format!("The probe asks for it, because {COMMAND_PIN_VARIABLE} looks like a cluster's PIN.")
+                format!("The probe asks for it, because {LOGIN_PIN_VARIABLE} looks like a cluster's PIN.")
             }
         }
     }
@@ -126,7 +126,7 @@ impl PinSource {
 /// Removes all variables that can contain a PIN from the environment of `command`, so that the probed module
 /// can't read them.
 pub(super) fn remove_pin_variables(command: &mut Command) {
-    for name in [PROBE_PIN_VARIABLE, COMMAND_PIN_VARIABLE].into_iter().chain(CLUSTER_PIN_VARIABLES) {
+    for name in [PROBE_PIN_VARIABLE, LOGIN_PIN_VARIABLE].into_iter().chain(OTHER_PIN_VARIABLES) {
         command.env_remove(name);
     }
 }

@@ -143,18 +143,15 @@ impl Cluster {
     }
 
     /// Runs `strongroom configure` to write a client configuration for TLS to `file`. Passes the first node's
-    /// address, the CA's certificate, and `extra_arguments`.
+    /// address, the CA's certificate, and the arguments in `more`.
     ///
     /// # Panics
     ///
     /// Panics if the cluster has no TLS address, or if the command times out.
     #[track_caller]
-    pub fn configure(&self, file: &Path, extra_arguments: &[&str]) -> Finished {
+    pub fn configure(&self, file: &Path, more: &[&str]) -> Finished {
         let mut command = self.command(strongroom());
-        command
-            .args(["configure", "-a", self.addresses()[0], "--hsm-ca-cert"])
-            .arg(self.ca())
-            .args(extra_arguments);
+        command.args(["configure", "-a", self.addresses()[0], "--hsm-ca-cert"]).arg(self.ca()).args(more);
         run_any(command.arg("--config").arg(file))
     }
 

@@ -142,6 +142,7 @@ fn address_keeps_the_view() {
     alone_with_own_network(|| {
         let console = Console::start();
         let browser = &console.browser;
+        create_key_with_markup(&console);
         console.cluster.stop_node(0);
         console.cluster.start_node(0);
         thread::sleep(2 * CALLS_AFTER_MARK);

@@ -1,7 +1,7 @@
 //! The implementations of the commands, with a module for each command or group of commands.
 //!
-//! [`run`] dispatches a parsed command line. A command returns its result as an [`Output`], which the caller
-//! prints.
+//! [`run()`] dispatches a parsed command line. A command returns its result as an [`Output`], which the
+//! caller prints.
 
 mod audit;
 mod backup;

@@ -90,7 +90,7 @@ impl ClusterInterceptor {
         }
     }
 
-    /// Enforces [`FAILOVER_WINDOW`] by evicting the records of older losses. The daemon calls this once per
+    /// Enforces `FAILOVER_WINDOW` by evicting the records of older losses. The daemon calls this once per
     /// second.
     pub fn evict_lost_nodes(&self, now: Moment) {
         let mut lost_nodes = self.causes.lost_nodes.lock();

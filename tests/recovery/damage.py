@@ -25,6 +25,7 @@ QUICK = {
     ("aws.witness", "remove"),
     ("authorities/customerCA.key", "change"),
     ("addresses.json", "cut"),
+    ("client.toml", "remove"),
     ("format.json", "cut"),
     ("inventory.json", "cut"),
     ("keyring.json", "change"),

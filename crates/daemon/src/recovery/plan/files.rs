@@ -99,7 +99,11 @@ impl<'a> Planner<'a> {
     fn add_client_config(self, plan: &Plan, files: &mut FilePlan) {
         let Some(original) = self.archive.files.get(&ListedFile::ClientConfig) else { return };
         let existing = self.existing_file(plan, ListedFile::ClientConfig);
-        if existing == Some(original) {
+
+        // A recreated file is restored even if it equals the backup's. `status` advises that restore, which
+        // would fail if it had nothing to do.
+        let is_recreated = self.home.inventory.recreated.contains(&ListedFile::ClientConfig);
+        if existing == Some(original) && !is_recreated {
             return;
         }
 
@@ -109,7 +113,6 @@ impl<'a> Planner<'a> {
         let allowed = self.allowed_settings(original, filtered, &home.client_config(), files);
 
         let (restored, _) = plan.restored_and_kept(self.home);
-        let is_recreated = self.home.inventory.recreated.contains(&ListedFile::ClientConfig);
         if let Some((content, warnings)) = slots::merge(existing, is_recreated, &allowed, &restored) {
             files.listed.insert(ListedFile::ClientConfig, content);
             files.warnings.extend(warnings);

@@ -266,8 +266,7 @@ impl EtcdStore {
             .map_err(|error| unknown_outcome_error(&error.to_string()))?;
 
         let Some(fence) = response.record(&self.keys.fence) else { return Ok(None) };
-        let was_executed = decode::<Fence>(&fence.value)?.commit == commit_id;
-        Ok(was_executed.then_some(fence.mod_revision))
+        commit_revision(fence, commit_id)
     }
 
     /// Determines whether a commit that got no response was executed. If it wasn't, this overwrites the fence
@@ -311,9 +310,9 @@ impl EtcdStore {
             let Some(fence) = fence else { continue };
 
             // The fence was written either by the commit, or by an earlier iteration whose response was lost.
-            let was_executed = decode::<Fence>(&fence.value)?.commit == commit_id;
+            let etcd_revision = commit_revision(fence, commit_id)?;
             self.state.lock().unresolved_commit = None;
-            return Ok(if was_executed { Some(fence.mod_revision) } else { None });
+            return Ok(etcd_revision);
         }
     }
 
@@ -344,6 +343,14 @@ pub(super) fn to_operations(writes: Vec<Write>) -> Vec<Operation> {
             None => Operation::Delete(key),
         })
         .collect()
+}
+
+/// Returns the etcd revision of a commit if that commit wrote `fence`, and `None` otherwise.
+fn commit_revision(fence: &EtcdRecord, commit_id: [u8; 16]) -> Result<Option<EtcdRevision>, StoreError> {
+    if decode::<Fence>(&fence.value)?.commit != commit_id {
+        return Ok(None);
+    }
+    Ok(Some(fence.mod_revision))
 }
 
 fn unknown_outcome_error(reason: &str) -> StoreError {

@@ -212,10 +212,18 @@ impl Session {
         })
     }
 
-    /// Returns the label and the serial number of the cluster's token.
-    pub(crate) fn label_and_serial(&self) -> Result<(String, String), CliError> {
+    /// Returns the label and the serial number of the cluster's token, as applications and the daemon's
+    /// status show them.
+    pub(crate) fn token_label_and_serial(&self) -> Result<(String, String), CliError> {
         let info = self.client().probe()?;
-        Ok((info.label.clone(), info.serial.clone()))
+        let (token_serial, _hsm_serial) = strongroom_model::split_serial(&info.serial);
+        Ok((info.label.clone(), token_serial.to_owned()))
+    }
+
+    /// Returns the serial number in the form that nodes report, which names this cluster as the destination
+    /// of a masked key or user. After a restore in place, it is longer than the token's serial number.
+    pub(crate) fn reported_serial(&self) -> Result<String, CliError> {
+        Ok(self.client().probe()?.serial.clone())
     }
 
     /// Returns all nodes of the cluster, including unreachable ones.

@@ -129,12 +129,10 @@ impl Target {
         })
     }
 
-    /// Returns the serial number as the daemon's status shows it, which the journal is compared with. After a
-    /// restore in place, the nodes report a longer one.
+    /// Returns the serial number by which the journal identifies the cluster.
     fn token_serial(&self) -> Result<String, CliError> {
-        let (_, serial) = self.session.label_and_serial()?;
-        let (token_serial, _) = strongroom_model::split_serial(&serial);
-        Ok(token_serial.to_owned())
+        let (_label, serial) = self.session.token_label_and_serial()?;
+        Ok(serial)
     }
 
     fn log_in_officer(&self) -> Result<(), CliError> {

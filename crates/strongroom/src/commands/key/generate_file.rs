@@ -170,8 +170,7 @@ fn pkcs11_uri(session: &Session, key: &ObjectInfo) -> Result<String, CliError> {
         return Err(CliError::new(ErrorCode::Key, message));
     }
 
-    let (token_label, serial) = session.label_and_serial()?;
-    let (token_serial, _hsm_serial) = strongroom_model::split_serial(&serial);
+    let (token_label, token_serial) = session.token_label_and_serial()?;
     let mut uri = format!(
         "pkcs11:token={};serial={}",
         percent_encoded(token_label.as_bytes()),

@@ -74,7 +74,7 @@ fn check_replicable(source: &Session, key: &ObjectInfo) -> Result<(), CliError> 
 
 /// Extracts a key from `source` in masked form, inserts it into `destination`, and returns the copy.
 fn copy_key(source: &Session, destination: &Session, handle: Handle) -> Result<ObjectInfo, CliError> {
-    let (_, serial) = destination.label_and_serial()?;
+    let serial = destination.reported_serial()?;
     let masked =
         source.call_for_object(handle, &Request::ExtractMasked { handle, to: serial })?.into_bytes()?;
     Ok(destination.call(&Request::InsertMasked { masked })?.into_object()?)

@@ -244,7 +244,7 @@ fn replicate(
 
     if let Some(pair) = sessions.replication_pair(&user.access, clusters)? {
         let [source, destination] = sessions.login_to_both(&pair, Role::Admin)?;
-        let (_, serial) = destination.label_and_serial()?;
+        let serial = destination.reported_serial()?;
         let request = Request::ExtractMaskedUser { role, user: name.clone(), to: serial };
         let masked = source.call(&request)?.into_bytes()?;
 

@@ -174,7 +174,7 @@ impl ResourceManager {
         // A backup counts as deleted once `clock.confirmed()` reaches its deletion time. That clock can lag
         // behind `now`, so use the earlier of the two to make the deletion take effect at once.
         if let Err(error) = self.plane.delete_archive(id, to_unix_seconds(now.min(self.clock.confirmed()))) {
-            tracing::warn!("the unneeded image {id} can't be deleted, retrying: {error}");
+            tracing::warn!("the backup {id} of a failed call can't be deleted: {error}");
         }
     }
 

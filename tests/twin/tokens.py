@@ -141,7 +141,10 @@ def nss():
 def opencryptoki():
     # The namespace has its own /dev/shm, which would hide a folder there.
     with temporary_folder("/tmp") as folder:
-        token = Token(folder, LIBRARIES / "libopencryptoki.so.0")
+        # The module needs the system's libitm. Without the preload, an interpreter that has its own library
+        # directory in its RPATH would load another build of that library.
+        variables = {"LD_PRELOAD": str(LIBRARIES / "libitm.so.1")}
+        token = Token(folder, LIBRARIES / "libopencryptoki.so.0", variables)
         unshare = ["unshare", "--mount", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc"]
         line = [*unshare, "sh", "-ec", PRIVATE_SLOT_DAEMON, TOOLS / "opencryptoki"]
         with subprocess.Popen(line, env=token.environment(), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as owner:

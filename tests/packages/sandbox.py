@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shlex
+import signal
 import subprocess
 import sys
 import tempfile
@@ -116,6 +118,23 @@ def run(command: Words, *, ok: bool = True, environment: Mapping[str, str] | Non
     said = ended.stdout + ended.stderr
     assert (ended.returncode == 0) == ok, f"{command} exits with {ended.returncode}:\n{said}"
     return ended.stdout if ok else said
+
+
+def kill_container(unshare: subprocess.Popen[bytes]) -> None:
+    """Kills a running `Container.command`, and returns when none of its processes can write files any more."""
+    if unshare.poll() is not None:
+        return
+
+    # If `unshare` itself were killed, its child would outlive it for a moment. So kill the child, for which
+    # `unshare` waits. The kernel ends all other processes of the container before that child.
+    for child in Path(f"/proc/{unshare.pid}/task/{unshare.pid}/children").read_text().split():
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(int(child), signal.SIGKILL)
+
+    try:
+        unshare.wait(LIMIT)
+    finally:
+        unshare.kill()
 
 
 def package(pattern: str) -> Path:

@@ -19,6 +19,7 @@ from sandbox import (
     SYSTEM_PATH,
     Container,
     Guide,
+    kill_container,
     main,
     package,
     pages,
@@ -193,8 +194,7 @@ class Containers(Guide):
         command = hsm.command([*self.config["Entrypoint"], *arguments], own_network=own_network)
         with log.open("w") as output:
             daemon = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
-        self.addCleanup(daemon.wait)
-        self.addCleanup(daemon.kill)
+        self.addCleanup(kill_container, daemon)
         deadline = time.monotonic() + LIMIT
         check = hsm.beside(daemon, probe)
         while (

@@ -1,6 +1,7 @@
 """Files that are too large are refused quickly, and no message about a file repeats a secret."""
 
 import json
+import os
 import shlex
 import sys
 from pathlib import Path
@@ -78,6 +79,21 @@ class OutsideInput(DaemonCase):
         home.chmod(0o755)
         advice = self.refusal(f"up --home {shlex.quote(str(home))}").split("`")[1]
         self.assertEqual(shlex.split(advice), ["chmod", "711", str(home)])
+
+    def test_output_path_that_is_not_utf8_is_written_and_reported(self):
+        for number, command in enumerate(["backup create --to", "root-keys generate --to", "audit export --to"]):
+            with self.subTest(command):
+                name = os.fsdecode(b"caf\xe9-%d" % number)
+                data = self.cluster.strongroom(*command.split(), name)
+                self.assertIn(f"caf\ufffd-{number}", str(data))
+                self.assertTrue((self.cluster.root / name).exists())
+
+    def test_path_that_is_not_utf8_is_rejected_where_it_would_be_saved(self):
+        name = os.fsdecode(b"caf\xe9")
+        for line in f"up --home {name}", f"configure --config aws.cfg -a 127.0.0.1:1 --log-file {name}":
+            with self.subTest(line):
+                self.assertIn("isn't UTF-8", self.refusal(line))
+        self.assertFalse((self.cluster.root / name).exists())
 
 
 if __name__ == "__main__":

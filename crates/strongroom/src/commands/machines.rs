@@ -98,7 +98,7 @@ fn describe_join(home: &Home, module: &Path, status: &Status) -> Output {
 
     text.with_json(json!({
         "home": home.path(),
-        "module": module,
+        "module": module.to_string_lossy(),
         "config": home.client_config(),
         "clusters": status.clusters.iter().map(status::cluster_json).collect::<Vec<_>>(),
     }))

@@ -99,7 +99,7 @@ fn request_token(
         session.require_login()?.user,
         path.display()
     );
-    Ok(Text::new().hint(&Hint { message, commands }).with_json(json!({"path": path})))
+    Ok(Text::new().hint(&Hint { message, commands }).with_json(json!({"path": path.to_string_lossy()})))
 }
 
 /// Writes a quorum token, or the challenges for registering an approval key. The command needs interactive
@@ -140,7 +140,7 @@ fn generate_token(
     ));
     let command =
         format!("  quorum token-sign sign --token {} --private-key FILE{approver_option}", quoted(path));
-    Ok(text.copyable(command).with_json(json!({"path": path})))
+    Ok(text.copyable(command).with_json(json!({"path": path.to_string_lossy()})))
 }
 
 fn check_does_not_exist(path: &Path) -> Result<(), CliError> {

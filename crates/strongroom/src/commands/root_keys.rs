@@ -76,5 +76,5 @@ fn generate(directory: &Path) -> Result<Output, CliError> {
         .map_err(|error| HomeError::io("write keys to", directory.path(), error))?;
 
     let text = paragraph(format!("Wrote root.key and maker.key to {}.", directory.path().display()));
-    Ok(text.with_json(json!({ "files": paths })))
+    Ok(text.with_json(json!({ "files": paths.map(|path| path.display().to_string()) })))
 }

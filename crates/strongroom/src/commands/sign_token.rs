@@ -93,7 +93,7 @@ fn describe(path: &Path, file: &TokenFile, outcome: Outcome) -> Output {
     let subject = file.subject();
     let approvers = file.approvers();
     let data = json!({
-        "path": path,
+        "path": path.to_string_lossy(),
         "signed": outcome == Outcome::Signed,
         "service": subject.map_or_else(|| "mfa".to_owned(), |subject| subject.purpose.to_string()),
         "requester": subject.map(|subject| subject.requester.as_str()),

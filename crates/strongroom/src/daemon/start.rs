@@ -125,6 +125,12 @@ pub(crate) fn launch(
     options: StartOptions,
     is_temporary: bool,
 ) -> Result<(Child, Status), CliError> {
+    // The daemon reports its paths as text, so it could never tell this command that it's ready.
+    if home.path().to_str().is_none() {
+        let message = format!("the path {:?} isn't UTF-8: choose another home directory", home.path());
+        return Err(CliError::new(ErrorCode::Home, message));
+    }
+
     home.prepare()?;
     let (log, log_reader) = open_log(home).map_err(|error| {
         CliError::new(ErrorCode::File, format!("the log {} can't be opened: {error}", home.log().display()))

@@ -145,10 +145,10 @@ fn export_to_directory(
     for stream in streams {
         let path = directory.join(format!("{cluster}-{}.jsonl", stream.node.0));
         files::replace(&path, PRIVATE, &stream.export())?;
-        written.push(path);
+        written.push(path.display().to_string());
     }
 
-    let paths: String = written.iter().map(|path| format!("  {}\n", path.display())).collect();
+    let paths: String = written.iter().map(|path| format!("  {path}\n")).collect();
     let text = paragraph(format!("Exported the audit logs of cluster {cluster} to:")).copyable(paths);
     Ok(text.with_json(json!({"cluster": cluster, "files": written})))
 }

@@ -103,7 +103,7 @@ fn create(
         export(home, &backup.id, to)
             .map_err(|error| error.after_success(&format!("{} was created", backup.id)))?;
         text = text.paragraph(format!("Copied it to {}.", to.display()));
-        data["file"] = json!(absolute(to)?);
+        data["file"] = json!(absolute(to)?.to_string_lossy());
     }
 
     let output = text.with_json(data);
@@ -175,7 +175,7 @@ fn local_archive(home: &Home, selection: &BackupSelector) -> Option<PathBuf> {
 fn export(home: &Home, id: &str, to: &Path) -> Result<Output, CliError> {
     let backup = transfer::export_archive(home, id, to)?;
     let text = paragraph(format!("Copied {id} to {}.", to.display()));
-    Ok(text.with_json(json!({ "id": backup.id, "file": absolute(to)? })))
+    Ok(text.with_json(json!({ "id": backup.id, "file": absolute(to)?.to_string_lossy() })))
 }
 
 /// Has the daemon duplicate a backup under a new ID.

@@ -158,7 +158,7 @@ fn plan_fields(home: &Home, restored: &Restored) -> Vec<(&'static str, String)> 
 
 /// Adds the paths of the module, of its configuration and of the quarantined files to the JSON output.
 fn add_paths(data: &mut Value, home: &Home, module: &Path, restored: &Restored) {
-    data["module"] = json!(module);
+    data["module"] = json!(module.to_string_lossy());
     data["config"] = json!(home.client_config());
     data["set_aside"] = json!(restored.set_aside);
 }

@@ -137,14 +137,14 @@ impl Change {
     }
 
     /// Writes the settings into a file in CloudHSM's format, for the cluster at `index`.
-    pub(super) fn apply_to_cloudhsm(&self, json: &mut Json, index: usize) {
+    pub(super) fn apply_to_cloudhsm(&self, json: &mut Json, index: usize) -> Result<(), CliError> {
         let cluster = &mut json["clusters"][index]["cluster"];
-        self.set_cloudhsm_connection(cluster);
+        self.set_cloudhsm_connection(cluster)?;
         self.set_cloudhsm_options(cluster);
-        self.set_cloudhsm_logging(json);
+        self.set_cloudhsm_logging(json)
     }
 
-    fn set_cloudhsm_connection(&self, cluster: &mut Json) {
+    fn set_cloudhsm_connection(&self, cluster: &mut Json) -> Result<(), CliError> {
         if let Some(id) = &self.cluster_id {
             cluster["cluster_id"] = json!(id);
         } else if self.servers.is_some()
@@ -164,16 +164,17 @@ impl Change {
         }
 
         if let Some(ca_file) = &self.ca_file {
-            cluster["hsm_ca_file"] = json!(ca_file);
+            cluster["hsm_ca_file"] = json!(utf8_path(ca_file)?);
         }
         if let Some(identity) = &self.server_identity {
-            cluster["client_cert_path"] = json!(identity.certificate);
-            cluster["client_key_path"] = json!(identity.key);
+            cluster["client_cert_path"] = json!(utf8_path(&identity.certificate)?);
+            cluster["client_key_path"] = json!(utf8_path(&identity.key)?);
         }
         if let Some(identity) = &self.hsm_identity {
-            cluster["client_cert_hsm_tls_file"] = json!(identity.certificate);
-            cluster["client_key_hsm_tls_file"] = json!(identity.key);
+            cluster["client_cert_hsm_tls_file"] = json!(utf8_path(&identity.certificate)?);
+            cluster["client_key_hsm_tls_file"] = json!(utf8_path(&identity.key)?);
         }
+        Ok(())
     }
 
     fn set_cloudhsm_options(&self, cluster: &mut Json) {
@@ -194,14 +195,14 @@ impl Change {
         }
     }
 
-    fn set_cloudhsm_logging(&self, json: &mut Json) {
+    fn set_cloudhsm_logging(&self, json: &mut Json) -> Result<(), CliError> {
         if let Some(level) = &self.log_level {
             json["logging"]["log_level"] = json!(level);
         }
 
         // `--log-file` implies logging to a file. An explicit `--log-type` overrides that below.
         if let Some(file) = &self.log_file {
-            json["logging"]["log_file"] = json!(file);
+            json["logging"]["log_file"] = json!(utf8_path(file)?);
             json["logging"]["log_type"] = json!("file");
         }
         if let Some(log_type) = &self.log_type {
@@ -211,6 +212,7 @@ impl Change {
         if let Some(rotation) = &self.log_rotation {
             json["logging"]["log_interval"] = json!(rotation);
         }
+        Ok(())
     }
 
     fn has_log_settings(&self) -> bool {

@@ -228,10 +228,7 @@ impl Document {
     fn apply(&mut self, index: usize, change: &Change) -> Result<(), CliError> {
         match self {
             Self::Toml(file) => change.apply_to_toml(file, index),
-            Self::CloudHsm(json) => {
-                change.apply_to_cloudhsm(json, index);
-                Ok(())
-            }
+            Self::CloudHsm(json) => change.apply_to_cloudhsm(json, index),
         }
     }
 }

@@ -72,7 +72,7 @@ fn remove_cluster(id: &str, file: Option<&Path>) -> Result<Output, CliError> {
     target.write(&mut document)?;
 
     let text = paragraph(format!("Removed cluster {id} from {}.", target.path.display()));
-    Ok(text.with_json(json!({ "config": target.path, "removed": id })))
+    Ok(text.with_json(json!({ "config": target.path.to_string_lossy(), "removed": id })))
 }
 
 /// Rejects options that would have no effect on the library that is being configured.
@@ -114,7 +114,7 @@ fn requested_change(settings: &Settings, document: &Document) -> Result<Change, 
 /// Describes the clusters in the file that was written, and anything that may keep programs from using them.
 fn describe_result(settings: &Settings, target: &Target, document: &Document, config: &Config) -> Output {
     let clusters: Vec<_> = config.clusters.iter().map(cluster_json).collect();
-    let mut data = json!({ "config": target.path, "clusters": clusters });
+    let mut data = json!({ "config": target.path.to_string_lossy(), "clusters": clusters });
     let mut text = paragraph(format!("Wrote {}.", target.path.display()));
     for cluster in &config.clusters {
         let nodes = cluster.nodes.iter().map(|node| ("node", node.to_string()));
@@ -159,7 +159,7 @@ fn cluster_json(cluster: &ClusterConfig) -> Value {
         "name": cluster.name,
         "cluster_id": cluster.cluster_id,
         "nodes": cluster.nodes.iter().map(Endpoint::to_string).collect::<Vec<_>>(),
-        "hsm_ca_cert": cluster.tls.as_ref().map(|tls| &tls.files().ca),
+        "hsm_ca_cert": cluster.tls.as_ref().map(|tls| tls.files().ca.to_string_lossy()),
     })
 }
 

@@ -52,7 +52,7 @@ fn import_softhsm(arguments: &ImportSoftHsm) -> Result<Output, CliError> {
     let warnings: Vec<_> = sources.iter().filter_map(|source| source.warning.as_ref()).collect();
     let data = json!({
         "home": home.path(),
-        "module": module,
+        "module": module.to_string_lossy(),
         "config": home.client_config(),
         "clusters": reports,
         "message": next_steps(&sources),

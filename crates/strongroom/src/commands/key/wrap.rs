@@ -71,7 +71,7 @@ fn wrap_key(sessions: &SessionManager, arguments: &Wrap, mechanism: Mechanism) -
 
     if let Some(path) = &arguments.path {
         write_new(path, PRIVATE, &wrapped)?;
-        data["path"] = json!(path);
+        data["path"] = json!(path.to_string_lossy());
         return Ok(text.paragraph(format!("Wrote the wrapped key to {}.", path.display())).with_json(data));
     }
 

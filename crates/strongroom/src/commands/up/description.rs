@@ -39,7 +39,7 @@ pub(super) fn describe(
 
     json!({
         "home": home.path(),
-        "module": module,
+        "module": module.to_string_lossy(),
         "config": home.client_config(),
         "cluster": cluster.name,
         "slot": slot_id,

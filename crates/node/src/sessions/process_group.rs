@@ -289,7 +289,8 @@ impl ProcessGroup {
         let Some(position) = inner.confirmations.iter().position(|entry| *entry == (session, key)) else {
             return false;
         };
-        inner.confirmations.swap_remove(position);
+        // `confirm` relies on the order of the remaining entries to find the oldest one.
+        inner.confirmations.remove(position);
         true
     }
 }
@@ -310,5 +311,28 @@ impl Inner {
     fn end_operations(&mut self, is_selected: impl Fn(SessionId) -> bool) {
         self.operations.retain(|_, operation| !is_selected(operation.owner));
         self.confirmations.retain(|(owner, _)| !is_selected(*owner));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_list_evicts_the_oldest_confirmation() {
+        let group = ProcessGroup::default();
+        let key = Handle(1);
+        let session = |number: usize| SessionId { instance: InstanceId([0; 16]), session: number as u64 };
+        let count = limits::MAX_OPERATIONS;
+        for number in 0..count {
+            group.confirm(session(number), key);
+        }
+
+        assert!(group.take_confirmation(session(0), key));
+        group.confirm(session(count), key);
+        group.confirm(session(count + 1), key);
+
+        assert!(!group.take_confirmation(session(1), key));
+        assert!(group.take_confirmation(session(count - 1), key));
     }
 }

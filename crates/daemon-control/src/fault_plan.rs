@@ -1,6 +1,7 @@
 //! The control messages for testing applications: fault plans, recordings of calls, failed calls and the web
 //! console.
 
+use std::fmt;
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
@@ -63,12 +64,22 @@ pub struct ObjectSummary {
 }
 
 /// The addresses of the daemon's console and metrics server.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct MonitorStatus {
     /// The console's address and its access token, or `None` if the console isn't running.
     pub console: Option<(SocketAddr, String)>,
     /// The address of the metrics server, or `None` if that server isn't running.
     pub metrics: Option<SocketAddr>,
+}
+
+// The derived `Debug` would print the console's access token.
+impl fmt::Debug for MonitorStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("MonitorStatus")
+            .field("console", &self.console.as_ref().map(|(address, _token)| address))
+            .field("metrics", &self.metrics)
+            .finish()
+    }
 }
 
 /// A batch of calls from the daemon's recording.
@@ -116,4 +127,17 @@ pub struct CallOrigin {
     pub node: Option<u16>,
     /// The line number, in the fault plan, of the fault that hit the call.
     pub fault: Option<usize>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn debug_output_omits_the_access_token() {
+        let address = SocketAddr::from(([127, 0, 0, 1], 4000));
+        let status = MonitorStatus { console: Some((address, "the-token".to_owned())), metrics: None };
+
+        assert_eq!(format!("{status:?}"), "MonitorStatus { console: Some(127.0.0.1:4000), metrics: None }");
+    }
 }

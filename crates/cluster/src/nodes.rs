@@ -285,7 +285,7 @@ impl Cluster {
         self.set_cut(id, false)?;
 
         if !self.coordinator.heal(id) {
-            let message = format!("node {} of cluster {} doesn't respond, retrying", id.0, self.name());
+            let message = format!("node {} of cluster {} doesn't respond", id.0, self.name());
             return Err(ClusterError::Rejected(message));
         }
         Ok(())

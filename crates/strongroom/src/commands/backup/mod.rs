@@ -64,7 +64,7 @@ pub(super) fn back_up_new_key(text: Text, home: &Home, cluster: &str) -> Text {
             text.paragraph(format!("Earlier backups keep the former key, and {} has the new one.", backup.id))
         }
         Err(error) => text.warning(format!(
-            "Earlier backups keep the former key, and a new one has failed: {}. Then run \
+            "Earlier backups keep the former key, and a new one has failed: {}. Fix that, then run \
              `strongroom backup create`.",
             error.message()
         )),

@@ -168,7 +168,7 @@ impl Cluster {
     /// # Errors
     ///
     /// Fails if the addresses must be stored for other machines, and that commit fails.
-    pub fn set_sockets(
+    pub fn set_addresses(
         &self,
         addresses: impl Fn(NodeId) -> Member + Send + Sync + 'static,
     ) -> Result<(), ClusterError> {
@@ -180,15 +180,15 @@ impl Cluster {
     /// Stores the TCP addresses of this daemon's nodes for the other machines, if the addresses have changed.
     fn store_addresses(&self) -> Result<(), ClusterError> {
         let Some(daemon) = self.coordinator.daemon_id() else { return Ok(()) };
-        let (members, _) = self.coordinator.members();
+        let (addresses, _) = self.coordinator.members();
 
         let stored = self.coordinator.registers.read().machines.get(&daemon).cloned();
-        if stored.is_none_or(|machine| with_addresses(machine.clone(), &members) == machine) {
+        if stored.is_none_or(|machine| with_addresses(machine.clone(), &addresses) == machine) {
             return Ok(());
         }
 
         self.coordinator.change_registers(|registers| {
-            let machine = with_addresses(registers.machine(daemon), &members);
+            let machine = with_addresses(registers.machine(daemon), &addresses);
 
             // Increment the epoch of the list of nodes, so that clients fetch the new addresses.
             let members = Members { epoch: registers.members.epoch + 1, ..registers.members.clone() };

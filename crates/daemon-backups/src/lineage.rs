@@ -83,7 +83,7 @@ pub(super) fn protected_ids(
     for api in AwsApi::ALL {
         protected.extend(backups.iter().rfind(|info| info.is_ready_original() && info.has_api(api.name())));
     }
-    for file in ListedFile::OF_USERS.into_iter().filter(|file| inventory.files.contains(file)) {
+    for file in ListedFile::USER_MANAGED.into_iter().filter(|file| inventory.files.contains(file)) {
         protected.extend(backups_with_file(backups, file.name()).find(|info| info.is_ready_original()));
     }
 

@@ -195,7 +195,7 @@ impl ListedFile {
     pub const OF_AUTHORITIES: [Self; 4] =
         [Self::CustomerCa, Self::AwsRoot, Self::ManufacturerRoot, Self::ApiChain];
     /// The configuration and password files, which commands and users write.
-    pub const OF_USERS: [Self; 3] = [Self::DaemonConfig, Self::ClientConfig, Self::SavedPasswords];
+    pub const USER_MANAGED: [Self; 3] = [Self::DaemonConfig, Self::ClientConfig, Self::SavedPasswords];
 
     /// Returns the path relative to the home directory, with `/` as the separator.
     pub const fn name(self) -> &'static str {

@@ -144,6 +144,11 @@ impl Home {
         self.0.join("backups")
     }
 
+    /// The archive of the backup with this ID.
+    pub fn backup_archive(&self, id: &str) -> PathBuf {
+        self.backups().join(id).with_extension("image")
+    }
+
     /// The directory with the files that restores have replaced, in one subdirectory per restore.
     pub fn replaced(&self) -> PathBuf {
         self.0.join("replaced")

@@ -218,7 +218,7 @@ impl Drop for Channel<'_> {
     fn drop(&mut self) {
         // Wake a client that sleeps on the shared memory, so that it notices the closed socket without delay.
         if let Some(memory_channel) = self.memory_channel.get() {
-            memory_channel.borrow().hang_up();
+            memory_channel.borrow().wake_peer_after_close();
         }
     }
 }

@@ -94,7 +94,7 @@ impl TokenService {
             Arc::new(Host { manager: Arc::downgrade(&manager), storage, has_twin: AtomicBool::new(false) });
         manager.logs().cap();
         manager.shared_state().token_policy.get_or_init(|| TokenPolicy::new(host.clone()));
-        manager.serve_external(CLUSTER, host.storage.store(), &directory.store(), |store, clock| {
+        manager.serve_external(CLUSTER, host.storage.store(), &directory.store_path(), |store, clock| {
             host.storage.open_cluster(store, clock)
         })?;
 

@@ -162,7 +162,7 @@ fn garbage_in_shared_memory_closes_only_its_connection() {
             (0..160u8).map(|at| at.wrapping_mul(31).wrapping_add(seed).wrapping_mul(seed | 1)).collect();
         std::os::unix::fs::FileExt::write_all_at(&memory, &scribble, 0).unwrap();
         std::os::unix::fs::FileExt::write_all_at(&memory, &scribble, 256 + CAPACITY as u64).unwrap();
-        SharedMemoryChannel::open(memory).unwrap().hang_up();
+        SharedMemoryChannel::open(memory).unwrap().wake_peer_after_close();
         assert!(good.is_served());
     }
     wait_until("the bad ones are gone", LONG, || daemon.status().clusters[0].nodes[0].connections == 1);

@@ -28,7 +28,7 @@ pub(crate) fn token_directories(listing: &Listing) -> Vec<PathBuf> {
     for path in listing.keys() {
         let Some(parent) = path.parent() else { continue };
         let token = TokenDirectory::new(parent);
-        if path.ends_with(TOKEN_FILE) || [token.store(), token.overlay()].contains(path) {
+        if path.ends_with(TOKEN_FILE) || [token.store_path(), token.overlay_path()].contains(path) {
             directories.insert(token.path().to_owned());
         }
     }

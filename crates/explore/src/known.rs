@@ -6,7 +6,7 @@
 use serde::Deserialize;
 use strongroom_model::wildcard::matches_function;
 
-use crate::hints::ID_PREFIX;
+use crate::hints;
 use crate::report::Run;
 use crate::{FailureKind, RunResult, UnknownFailureError, UnknownFunctionError, function_pattern};
 
@@ -69,19 +69,18 @@ struct Entry {
     reason: String,
 }
 
-/// The file before validation. The name of this type and of [`Written`] can appear in the TOML parser's
-/// errors, so renaming them would change messages.
+/// The file before validation.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
     #[serde(default)]
-    known: Vec<Written>,
+    known: Vec<RawEntry>,
 }
 
 /// A `[[known]]` entry before validation.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Written {
+#[serde(deny_unknown_fields, expecting = "a [[known]] table")]
+struct RawEntry {
     id: Option<StringOrList>,
     result: Option<StringOrList>,
     calls: Option<StringOrList>,
@@ -113,8 +112,8 @@ impl KnownFindings {
         })?;
 
         let mut entries = Vec::new();
-        for (written, number) in file.known.into_iter().zip(1..) {
-            entries.push(Entry::new(written).map_err(|problem| KnownError::Entry { number, problem })?);
+        for (raw, number) in file.known.into_iter().zip(1..) {
+            entries.push(Entry::new(raw).map_err(|problem| KnownError::Entry { number, problem })?);
         }
         Ok(Self(entries))
     }
@@ -132,23 +131,27 @@ impl KnownFindings {
     }
 
     /// Returns the IDs of the known findings, without the IDs of hints.
-    pub(crate) fn ids(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().flat_map(|entry| &entry.ids).map(String::as_str).filter(|id| !id.starts_with(ID_PREFIX))
+    pub(crate) fn finding_ids(&self) -> impl Iterator<Item = &str> {
+        self.0
+            .iter()
+            .flat_map(|entry| &entry.ids)
+            .map(String::as_str)
+            .filter(|id| !id.starts_with(hints::ID_PREFIX))
     }
 }
 
 impl Entry {
-    fn new(written: Written) -> Result<Self, EntryError> {
+    fn new(raw: RawEntry) -> Result<Self, EntryError> {
         let entry = Self {
-            ids: parse_each(written.id, |id| Ok(id.trim().to_ascii_lowercase()))?,
-            results: parse_each(written.result, parse_result)?,
-            calls: parse_each(written.calls, |pattern| {
+            ids: parse_each(raw.id, |id| Ok(id.trim().to_ascii_lowercase()))?,
+            results: parse_each(raw.result, parse_result)?,
+            calls: parse_each(raw.calls, |pattern| {
                 function_pattern(&pattern).map_err(|error| EntryError::UnknownFunction(pattern, error))
             })?,
-            failures: parse_each(written.failures, |name| {
+            failures: parse_each(raw.failures, |name| {
                 name.parse().map_err(|error| EntryError::UnknownFailure(name, error))
             })?,
-            reason: written.reason,
+            reason: raw.reason,
         };
 
         if entry.reason.trim().is_empty() {

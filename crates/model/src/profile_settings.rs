@@ -105,7 +105,7 @@ impl ProfileSettings {
     /// Replaces an error's code with `vendor_code` if [`Self::has_vendor_codes`] is true. The new message
     /// names the original code.
     #[must_use]
-    pub fn recode(self, error: Error, vendor_code: ReturnCode) -> Error {
+    pub fn with_vendor_code(self, error: Error, vendor_code: ReturnCode) -> Error {
         if !self.has_vendor_codes() || error.code == vendor_code {
             return error;
         }
@@ -216,7 +216,7 @@ mod tests {
     #[test]
     fn only_the_pkcs11_library_gets_the_vendors_code() {
         let code = |settings: ProfileSettings| {
-            settings.recode(ReturnCode::KEY_SIZE_RANGE.into(), ReturnCode::FUNCTION_FAILED).code
+            settings.with_vendor_code(ReturnCode::KEY_SIZE_RANGE.into(), ReturnCode::FUNCTION_FAILED).code
         };
         let cloudhsm = ProfileSettings::of(Profile::CloudHsm);
         assert_eq!(code(cloudhsm), ReturnCode::FUNCTION_FAILED);

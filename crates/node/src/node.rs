@@ -193,7 +193,8 @@ impl Node {
         let process_group = self.join_process_group(hello)?;
         self.journal.add_connection(hello.instance);
 
-        // A node does no I/O, so it leaves the offer of shared memory to the daemon.
+        // A node does no I/O. The daemon sets `memory_channel` if it can talk to this client through shared
+        // memory.
         let welcome = Welcome { node: self.id, cluster: self.info(), memory_channel: false };
         Ok((Connection::new(Arc::clone(self), process_group, hello.clone()), welcome))
     }

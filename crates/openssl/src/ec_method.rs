@@ -169,7 +169,7 @@ impl EcMethod {
             if private.is_null() || !has_marker(&self.bignums.leading_bits(private).to_be_bytes()) {
                 return None;
             }
-            Layout::EC.handle(&self.bignums.to_bytes(private))
+            Layout::EC.extract_handle(&self.bignums.to_bytes(private))
         }
     }
 

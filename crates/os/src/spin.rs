@@ -13,7 +13,7 @@ const PAUSES_PER_POLL: usize = 2;
 #[derive(Debug)]
 pub struct Spinner {
     start: Instant,
-    /// The time from `start` to the end of the last pause.
+    /// The time from `start` to the end of the last call of `pause` or `resume`.
     elapsed: Duration,
     /// Once `elapsed` has reached this value, the next pause yields.
     next_yield: Duration,
@@ -47,7 +47,7 @@ impl Spinner {
         self.elapsed = self.start.elapsed();
     }
 
-    /// Returns the time from the start of the busy-wait to the end of the last pause.
+    /// Returns the time from the start of the busy-wait to the end of the last pause or [`Self::resume`].
     pub const fn elapsed(&self) -> Duration {
         self.elapsed
     }
@@ -56,7 +56,8 @@ impl Spinner {
 /// Returns whether the calling thread may have been preempted since its last call of this function.
 ///
 /// If the result is false, a long pause was caused by an interrupt, a slow system call or a hypervisor, not
-/// by another thread that needs the core. Only Linux counts preemptions; other systems always return true.
+/// by another thread that needs the core. Only Linux counts preemptions. On other systems, and in portable
+/// mode, the result is always true.
 #[allow(unsafe_code)]
 pub fn was_preempted() -> bool {
     #[cfg(target_os = "linux")]

@@ -46,7 +46,7 @@ pub fn encode(public_key_info: &[u8], handle: u64) -> Option<Encoded> {
 /// are 0.
 fn encode_rsa(modulus: &[u8], exponent: &[u8], handle: u64) -> Option<Encoded> {
     let zero = element(INTEGER, &[0]);
-    let private = unsigned(&Layout::RSA.number(handle, modulus.len())?);
+    let private = unsigned(&Layout::RSA.build_placeholder(handle, modulus.len())?);
     let primes_and_crt = zero.repeat(5);
 
     let der = sequence(&[&zero, &unsigned(modulus), &unsigned(exponent), &private, &primes_and_crt]);
@@ -58,7 +58,7 @@ fn encode_ec(curve: &[u8], point: &[u8], handle: u64) -> Option<Encoded> {
     let version = element(INTEGER, &[1]);
     // The scalar is as long as one of the point's two coordinates.
     let scalar_len = point.len() / 2;
-    let private = element(OCTET_STRING, &Layout::EC.number(handle, scalar_len)?);
+    let private = element(OCTET_STRING, &Layout::EC.build_placeholder(handle, scalar_len)?);
     let curve = element(EC_PARAMETERS, &der::oid(curve));
     let point = element(EC_POINT, &bit_string(point));
 

@@ -26,7 +26,7 @@ impl Layout {
 
     /// Builds a placeholder of `len` bytes that contains `handle`. Returns `None` if `len` is too short for
     /// at least one marker word after the handle.
-    pub fn number(self, handle: u64, len: usize) -> Option<Vec<u8>> {
+    pub fn build_placeholder(self, handle: u64, len: usize) -> Option<Vec<u8>> {
         if len < self.handle_offset + HANDLE_LEN + MARKER.len() {
             return None;
         }
@@ -38,9 +38,9 @@ impl Layout {
 
     /// Extracts the handle from a placeholder, or returns `None` if `number` is a real private number.
     ///
-    /// A real private number is secret, so the running time depends only on the number's length and on the
-    /// result.
-    pub fn handle(self, number: &[u8]) -> Option<u64> {
+    /// A real private number is secret, so the running time depends only on the number's length without
+    /// leading zeros, and on the result.
+    pub fn extract_handle(self, number: &[u8]) -> Option<u64> {
         let (before, rest) = without_leading_zeros(number).split_at_checked(self.handle_offset)?;
         let (handle, after) = rest.split_first_chunk::<HANDLE_LEN>()?;
 
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn a_number_has_the_published_bytes() {
-        let number = Layout::EC.number(262_169, 32).unwrap();
+        let number = Layout::EC.build_placeholder(262_169, 32).unwrap();
         assert_eq!(number[..16], [0xea, 0xfc, 0xfc, 0xee, 0x19, 0, 4, 0, 0, 0, 0, 0, 0xea, 0xfc, 0xfc, 0xee]);
         assert!(has_marker(&number) && !has_marker(&number[1..15]));
     }
@@ -78,17 +78,17 @@ mod tests {
     #[test]
     fn only_filler_around_the_handle_makes_a_reference() {
         for (layout, len) in [(Layout::EC, 32), (Layout::EC, 66), (Layout::RSA, 256), (Layout::RSA, 257)] {
-            let number = layout.number(u64::MAX - 1, len).unwrap();
-            assert_eq!(layout.handle(&number), Some(u64::MAX - 1));
-            assert_eq!(layout.handle(&[&[0], number.as_slice()].concat()), Some(u64::MAX - 1));
+            let number = layout.build_placeholder(u64::MAX - 1, len).unwrap();
+            assert_eq!(layout.extract_handle(&number), Some(u64::MAX - 1));
+            assert_eq!(layout.extract_handle(&[&[0], number.as_slice()].concat()), Some(u64::MAX - 1));
             for at in 0..len {
                 let mut changed = number.clone();
                 changed[at] ^= 1;
                 let is_in_handle = (layout.handle_offset..layout.handle_offset + HANDLE_LEN).contains(&at);
-                assert_eq!(layout.handle(&changed).is_some(), is_in_handle, "byte {at} of {len}");
+                assert_eq!(layout.extract_handle(&changed).is_some(), is_in_handle, "byte {at} of {len}");
             }
-            assert_eq!(layout.handle(&number[..layout.handle_offset + HANDLE_LEN]), None);
+            assert_eq!(layout.extract_handle(&number[..layout.handle_offset + HANDLE_LEN]), None);
         }
-        assert_eq!(Layout::RSA.number(1, 16), None);
+        assert_eq!(Layout::RSA.build_placeholder(1, 16), None);
     }
 }

@@ -22,7 +22,7 @@ const PLACEHOLDER_LEN: usize = 32;
 /// `None` if the key's type has no reference PEM.
 pub fn encode(public_key_info: &[u8], handle: u64) -> Option<Encoded> {
     let InfoFields { algorithm, key: public_key } = PublicKey::from_info(public_key_info)?.to_fields();
-    let placeholder = Layout::EC.number(handle, PLACEHOLDER_LEN)?;
+    let placeholder = Layout::EC.build_placeholder(handle, PLACEHOLDER_LEN)?;
     let private = element(OCTET_STRING, &[placeholder, public_key].concat());
 
     let version = element(INTEGER, &[0]);
@@ -39,7 +39,7 @@ pub fn decode(file: &[u8]) -> Option<(PublicKey<'_>, u64)> {
     if public_key.is_empty() {
         return None;
     }
-    Some((PublicKey::from_fields(algorithm, public_key)?, Layout::EC.handle(placeholder)?))
+    Some((PublicKey::from_fields(algorithm, public_key)?, Layout::EC.extract_handle(placeholder)?))
 }
 
 /// Returns the algorithm of a `PrivateKeyInfo`, and the content of the OCTET STRING inside its private key.

@@ -121,7 +121,8 @@ impl KeyMaterial {
         Self::from_attributes(ObjectClass::PublicKey, key_type, attributes)
     }
 
-    /// Generates a private key in this process rather than on the token.
+    /// Generates a private key in this process rather than on the token. Fails if `spec` is that of a secret
+    /// key.
     pub fn generate(spec: &KeySpec) -> Result<Self> {
         let pair = generate_pair(&spec.mechanism(), &spec.parameters())?;
         Ok(Self {

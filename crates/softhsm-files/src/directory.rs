@@ -80,17 +80,17 @@ impl TokenDirectory {
     }
 
     /// Returns the path of the store, which holds the objects and users of a token that Strongroom created.
-    pub fn store(&self) -> PathBuf {
+    pub fn store_path(&self) -> PathBuf {
         self.file("strongroom.store")
     }
 
     /// Returns the path of the root key that encrypts the store.
-    pub fn key(&self) -> PathBuf {
+    pub fn key_path(&self) -> PathBuf {
         self.file("strongroom.key")
     }
 
     /// Returns the path of the overlay, which holds Strongroom's changes to a token that SoftHSM wrote.
-    pub fn overlay(&self) -> PathBuf {
+    pub fn overlay_path(&self) -> PathBuf {
         self.file("strongroom.changes")
     }
 
@@ -105,7 +105,7 @@ impl TokenDirectory {
     /// An earlier version of Strongroom (commit a2c6157c) copied such tokens into a store, and saved the
     /// store's root key unencrypted.
     pub fn has_unprotected_copy(&self) -> bool {
-        [self.import_marker(), self.key(), self.store()].iter().all(|file| file.exists())
+        [self.import_marker(), self.key_path(), self.store_path()].iter().all(|file| file.exists())
     }
 
     /// Returns the paths of the files in SoftHSM's formats: the object files and the database.
@@ -133,7 +133,7 @@ impl TokenDirectory {
 
     /// Returns whether this process has permission to modify the token.
     pub fn is_writable(&self) -> bool {
-        let data_file = [self.overlay(), self.store()].into_iter().find(|file| file.exists());
+        let data_file = [self.overlay_path(), self.store_path()].into_iter().find(|file| file.exists());
         os_files::is_writable(data_file.as_deref().unwrap_or(&self.0))
     }
 
@@ -198,7 +198,7 @@ impl TokenDirectory {
     ///
     /// The file gets the owner and permissions of the least readable of [`Self::softhsm_files`], so that it
     /// exposes no more than they do. If there are no such files, it gets those of the directory.
-    pub fn add_file(&self, path: &Path, content: &[u8]) -> io::Result<()> {
+    pub fn write_atomically(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         let temporary = path.with_extension("new");
         // Remove the temporary file that a killed process may have left behind. Normally there is none.
         let _ = fs::remove_file(&temporary);
@@ -216,7 +216,7 @@ impl TokenDirectory {
 
     /// Reads the root key that encrypts the store.
     pub fn read_key(&self) -> Result<Blob, TokenError> {
-        files::read(&self.key(), MAX_SMALL_FILE_SIZE)
+        files::read(&self.key_path(), MAX_SMALL_FILE_SIZE)
     }
 
     /// Returns the secret that proves read access to the token, or `None` if this process has no such access.
@@ -240,7 +240,7 @@ impl TokenDirectory {
     /// Returns whether the directory has the store of a token that Strongroom created. The store of an
     /// [unprotected copy](Self::has_unprotected_copy) doesn't count, because SoftHSM wrote that token.
     fn has_strongroom_store(&self) -> bool {
-        self.store().exists() && !self.import_marker().exists()
+        self.store_path().exists() && !self.import_marker().exists()
     }
 
     /// Records that `header` replaces SoftHSM's `original` header, or removes the override if both are equal.
@@ -262,10 +262,10 @@ impl TokenDirectory {
         let content = object_file::encode(attributes);
 
         // An existing file is overwritten in place, so that it keeps its owner and mode. Truncating is
-        // unnecessary, because a new header is never shorter than the previous one.
+        // unnecessary, because the header's attributes have fixed lengths, and are never removed.
         match File::options().write(true).open(&path) {
             Ok(mut file) => file.write_all(&content),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => self.add_file(&path, &content),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => self.write_atomically(&path, &content),
             Err(error) => Err(error),
         }
     }

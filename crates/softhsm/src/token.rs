@@ -241,7 +241,7 @@ impl Token {
         objects: ReadResults,
     ) -> Result<Self, TokenError> {
         // A token that Strongroom created has a similar header, but no encrypted token key.
-        if attributes.bytes(OFFICER_KEY).is_none() && TokenDirectory::new(path).store().exists() {
+        if attributes.bytes(OFFICER_KEY).is_none() && TokenDirectory::new(path).store_path().exists() {
             return Err(TokenError::CreatedByStrongroom(path.to_owned()));
         }
 

@@ -341,7 +341,7 @@ fn after_the_end_the_writer_knows_whether_its_last_message_was_read() {
             std::thread::scope(|scope| {
                 scope.spawn(move || {
                     std::thread::sleep(pause);
-                    node.memory_channel.hang_up();
+                    node.memory_channel.wake_peer_after_close();
                     drop(node);
                 });
                 let end = client.read(&mut [0; 9]);

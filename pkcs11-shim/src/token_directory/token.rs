@@ -131,7 +131,7 @@ pub(crate) fn run_with_change_warnings(
         return call();
     }
 
-    let overlay = daemon.directory().overlay();
+    let overlay = daemon.directory().overlay_path();
     let stamp_before = files::stamp(&overlay).ok();
     call()?;
 

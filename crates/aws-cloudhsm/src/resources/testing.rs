@@ -17,7 +17,7 @@ use crate::shapes::{Certificates, Timestamp};
 #[derive(Debug)]
 pub(super) struct ManualClock {
     millis: AtomicI64,
-    /// How many seconds the clock is ahead of its confirmed time.
+    /// How many seconds [`Clock::now`] is ahead of [`Clock::confirmed`], as after a jump of the system clock.
     jump: AtomicI64,
 }
 
@@ -27,7 +27,7 @@ impl ManualClock {
         Self { millis: AtomicI64::new(seconds * 1000), jump: AtomicI64::new(0) }
     }
 
-    /// Sets by how many seconds the clock is ahead of its confirmed time.
+    /// Sets by how many seconds [`Clock::now`] is ahead of [`Clock::confirmed`].
     pub(super) fn jump(&self, seconds: i64) {
         self.jump.store(seconds, Ordering::Relaxed);
     }
@@ -229,7 +229,8 @@ impl World {
     fn add_archive(&mut self, archive: BackupInfo, content: Content) -> BackupInfo {
         self.counter += 1;
 
-        // The digits are reversed so that, as with real archives, IDs don't sort in the order of creation.
+        // IDs are in base 32, which lacks some digits, so each octal digit becomes a letter. The digits are
+        // reversed so that, as with real archives, IDs don't sort in the order of creation.
         let digits: String = format!("{:08o}", self.counter)
             .bytes()
             .rev()

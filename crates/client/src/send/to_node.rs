@@ -46,6 +46,8 @@ impl Client {
     }
 
     /// Sends the request and its batch on the first idle connection that works, or else on a new connection.
+    ///
+    /// Returns `None` without sending if the new connection leads to a node that the request must not use.
     fn send_with_batch(
         &self,
         node_pool: &Arc<NodePool>,
@@ -229,6 +231,8 @@ impl Client {
             node_pool.node() != Some(welcome.node) || known.is_none_or(|known| *known != welcome.cluster);
 
         node_pool.set_node(welcome.node);
+        // Unusable connections were held open only to keep the session objects alive. The new connection
+        // does that now.
         node_pool.close_held();
         if has_changed {
             self.update_cluster(welcome.cluster);

@@ -13,9 +13,9 @@ use strongroom_store::etcd::{DaemonId, OtherDaemon};
 use crate::commit::coordinator::CommitCoordinator;
 use crate::records::registers::Machine;
 
-/// Node states are encrypted like a record, which is bound to its key and version. They aren't a record, so
-/// they use this fixed key and version.
-const NODE_STATES_KEY: &[u8] = b"nodes of a machine";
+/// Node states are encrypted like a record, which is bound to its name in the store and to its version. They
+/// aren't a record, so they use this fixed name and version.
+const NODE_STATES_RECORD_KEY: &[u8] = b"nodes of a machine";
 const NODE_STATES_VERSION: u64 = 0;
 
 /// What this daemon knows about the nodes on other machines.
@@ -92,7 +92,7 @@ impl CommitCoordinator {
     pub(crate) fn exchange_node_states(&self, shared: &dyn SharedStore) {
         let local = self.local_node_states();
         if self.remote_nodes.state.read().published.as_ref() != Some(&local) {
-            shared.set_nodes(self.sealer().seal(NODE_STATES_KEY, NODE_STATES_VERSION, &write(&local)));
+            shared.set_nodes(self.sealer().seal(NODE_STATES_RECORD_KEY, NODE_STATES_VERSION, &write(&local)));
             self.remote_nodes.state.write().published = Some(local);
         }
 
@@ -124,6 +124,7 @@ impl CommitCoordinator {
                 usize::from(machine.nodes.keys().any(|node| !states.disconnected.contains(&node.0)));
             disconnected.extend(states.disconnected.into_iter().map(NodeId));
             for login in states.logged_in {
+                // An invalid name can be skipped, because `is_logged_in` is only asked about valid ones.
                 if let Ok(user) = login.user.parse() {
                     logged_in.insert((login.role.into(), user));
                 }
@@ -141,7 +142,7 @@ impl CommitCoordinator {
     /// Decrypts the node states that the daemon `id` has published, provided that the daemon is reachable.
     fn published_node_states(&self, daemons: &[OtherDaemon], id: DaemonId) -> Option<v2::NodeStates> {
         let daemon = daemons.iter().find(|daemon| daemon.id == id && daemon.is_reachable)?;
-        let opened = self.sealer().open(NODE_STATES_KEY, &daemon.nodes).ok()?;
+        let opened = self.sealer().open(NODE_STATES_RECORD_KEY, &daemon.nodes).ok()?;
         read(opened.format, &opened.plain).ok()
     }
 

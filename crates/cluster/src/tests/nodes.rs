@@ -73,7 +73,7 @@ fn nodes_are_added_and_removed_for_good() {
     let cluster = fixture.create(&empty()).unwrap();
     let member =
         |node: NodeId| strongroom_wire::Member { node, socket: format!("/s/{}", node.0), address: None };
-    cluster.set_sockets(member).unwrap();
+    cluster.set_addresses(member).unwrap();
     write(&cluster, "a", 1);
     let epochs = |cluster: &Cluster| cluster.nodes().iter().map(|node| node.info().epoch).collect::<Vec<_>>();
     assert_eq!(epochs(&cluster), [1, 1]);

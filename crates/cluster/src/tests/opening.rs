@@ -39,7 +39,7 @@ fn a_cluster_is_made_by_one_commit_and_opens_as_it_was() {
         socket: format!("/s/{}", node.0),
         address: None,
     };
-    cluster.set_sockets(member).unwrap();
+    cluster.set_addresses(member).unwrap();
     let members = cluster.nodes()[0].info().members;
     assert_eq!(members.iter().map(|member| member.socket.as_str()).collect::<Vec<_>>(), ["/s/0", "/s/1"]);
 

@@ -147,9 +147,9 @@ fn sum(state: &Replica) -> u64 {
 fn clients_learn_the_nodes_of_all_machines() {
     let machines = Machines::default();
     let one = machines.create(&empty());
-    one.set_sockets(with_address).unwrap();
+    one.set_addresses(with_address).unwrap();
     let two = machines.open(2);
-    two.set_sockets(with_address).unwrap();
+    two.set_addresses(with_address).unwrap();
     let node = two.add_node().unwrap();
     wait_until("both know all nodes", TIMEOUT, || one.nodes()[0].info().members.len() == 3);
     let member = |node: u16, socket: &str| Member { socket: socket.to_owned(), ..with_address(NodeId(node)) };

@@ -151,8 +151,8 @@ impl ConnectionHandler<'_> {
             && let Some(line) = outcome.line
         {
             cluster.record_throttled(notified.session, line);
-            // A removed token takes precedence over the rate limit. `apply_outcome` below then fails the
-            // call.
+            // Reject the call as busy only while the token is present. If the token has been removed,
+            // `apply_outcome` below fails the call with that error instead.
             if self.removed_token_error(&notified.call).is_none() {
                 self.record_fired_fault(notified.plan, &outcome);
                 self.record_failed_call(notified, Some(line), &self.busy_error(), Duration::ZERO);

@@ -156,7 +156,7 @@ impl ClusterService {
         let name = self.name();
         let addresses = Arc::clone(&self.addresses);
 
-        let published = self.cluster.set_sockets(move |node| Member {
+        let published = self.cluster.set_addresses(move |node| Member {
             node,
             socket: home.socket(&name, node).to_string_lossy().into_owned(),
             address: addresses.advertised(&name, node).map(|address| address.to_string()),

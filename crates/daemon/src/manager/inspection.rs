@@ -168,7 +168,7 @@ impl ClusterManager {
     /// Returns the path of the archive of a cluster's newest backup.
     pub(crate) fn newest_archive(&self, cluster: &str) -> Option<PathBuf> {
         let newest = self.backups.list(Some(cluster)).pop()?;
-        Some(self.home.backups().join(&newest.id).with_extension("image"))
+        Some(self.home.backup_archive(&newest.id))
     }
 }
 

@@ -76,7 +76,7 @@ pub fn backup_command(
         BackupCommand::CheckConsistency => {
             // The command sends this request after it has written the restored `client.toml` and
             // `secrets.json`, so list those files as expected from now on.
-            manager.add_files_to_inventory(&ListedFile::OF_USERS);
+            manager.add_files_to_inventory(&ListedFile::USER_MANAGED);
             return Ok(ControlResponse::Disagreements(Consistency::default().problems(manager)));
         }
         BackupCommand::List { cluster } => {

@@ -25,7 +25,7 @@ pub fn run_scheduled_backups(manager: &ClusterManager) {
     // because the commands that need the key files report it.
     let _ = manager.poll_key_files();
     manager.confirmed_time().save_if_due();
-    manager.add_files_to_inventory(&ListedFile::OF_USERS);
+    manager.add_files_to_inventory(&ListedFile::USER_MANAGED);
 
     let recovery = Recovery::start(manager);
     run_unless_failed_recently(manager, &manager.backup_problem, || {

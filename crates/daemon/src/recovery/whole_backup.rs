@@ -138,10 +138,10 @@ impl Recovery<'_> {
     /// file doesn't expire.
     fn add_listed_files(&self, installation: &mut Installation) {
         let manager = self.manager;
-        manager.add_files_to_inventory(&ListedFile::OF_USERS);
+        manager.add_files_to_inventory(&ListedFile::USER_MANAGED);
         let lost = manager.lost_files();
 
-        for file in ListedFile::OF_USERS.into_iter().chain([ListedFile::ApiChain]) {
+        for file in ListedFile::USER_MANAGED.into_iter().chain([ListedFile::ApiChain]) {
             let name = file.name().to_owned();
             let path = if file == ListedFile::DaemonConfig {
                 manager.config_file.clone()

@@ -141,7 +141,9 @@ impl UnprotectedCopy {
 
     /// Deletes a token's copy. The key is deleted first, because the other files are harmless without it.
     pub(super) fn delete(directory: &TokenDirectory) -> io::Result<()> {
-        [directory.key(), directory.store(), directory.import_marker()].iter().try_for_each(fs::remove_file)
+        [directory.key_path(), directory.store_path(), directory.import_marker()]
+            .iter()
+            .try_for_each(fs::remove_file)
     }
 
     /// Returns the edits that turn SoftHSM's objects into `copies`: the public objects, or with `keys` the

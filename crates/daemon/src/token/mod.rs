@@ -112,7 +112,7 @@ fn open_in_memory(directory: &TokenDirectory) -> Result<(Cluster, SealingKey), T
 
 /// Returns whether a token's store has any commit. A daemon that was killed early leaves an empty store.
 fn has_cluster(directory: &TokenDirectory) -> bool {
-    files::status(&directory.store()).is_ok_and(|store| store.len > FileStore::EMPTY.len() as u64)
+    files::status(&directory.store_path()).is_ok_and(|store| store.len > FileStore::EMPTY.len() as u64)
 }
 
 /// Returns the name of the cluster's user that stands for the token's security officer (SO) or normal user.
@@ -121,14 +121,14 @@ fn user_name(role: Role) -> UserName {
 }
 
 fn create_files(directory: &TokenDirectory) -> Result<(FileStore, SealingKey), TokenServiceError> {
-    directory.add_file(&directory.key(), &SealingKey::generate().to_bytes())?;
-    directory.add_file(&directory.store(), FileStore::EMPTY)?;
+    directory.write_atomically(&directory.key_path(), &SealingKey::generate().to_bytes())?;
+    directory.write_atomically(&directory.store_path(), FileStore::EMPTY)?;
     open_files(directory)
 }
 
 fn open_files(directory: &TokenDirectory) -> Result<(FileStore, SealingKey), TokenServiceError> {
     let root_key = SealingKey::from_bytes(directory.read_key()?).map_err(|_| ClusterError::OtherRoot)?;
-    Ok((FileStore::open(&directory.store())?, root_key))
+    Ok((FileStore::open(&directory.store_path())?, root_key))
 }
 
 /// Returns the options for the cluster of a token that isn't initialized yet.

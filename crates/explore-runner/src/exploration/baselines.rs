@@ -98,7 +98,7 @@ impl BaselineRunner<'_> {
             // Derive a test's limit from the whole suite's duration. The remaining budget is no guide,
             // because it can be nearly used up by the time the test runs.
             Some(suite) => hang_timeout(suite.run.ended.seconds + suite.check_seconds()),
-            // Leave two thirds of the budget for a second baseline and for one run with a fault.
+            // Leave two thirds of the budget for a second run without faults, and for one run with a fault.
             None => context.time_left() / 3,
         };
         let time_limit = match context.options.timeout {

@@ -316,8 +316,8 @@ impl Evaluator<'_> {
         }
         let fault_index = self.fault_index()?;
 
-        // Skip a command that changes state after the fault. It may have given up and deleted its keys, and
-        // its searches for those keys would be mistaken for its loop.
+        // Report nothing if the program under test changes state after the fault. It may have given up and
+        // deleted its keys, and its searches for those keys would look like further attempts to use them.
         let (before, after) = self.run.recording.calls.split_at(fault_index);
         if after.iter().any(|call| call.is_ok() && functions::changes_state(&call.function)) {
             return None;

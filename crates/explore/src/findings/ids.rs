@@ -124,7 +124,7 @@ impl<'a> Ids<'a> {
         group: &[usize],
         known: &'k KnownFindings,
     ) -> BTreeSet<&'k str> {
-        let shared = known.ids().filter(|id| self.shared.contains(*id));
+        let shared = known.finding_ids().filter(|id| self.shared.contains(*id));
         shared.filter(|id| group.iter().any(|&run| self.has_outdated_id(run, id))).collect()
     }
 
@@ -135,7 +135,7 @@ impl<'a> Ids<'a> {
             used.extend(self.current_ids(run).chain(self.trigger_ids(run)).chain(self.aliases(run)));
         }
 
-        known.ids().filter(|id| !used.contains(id)).collect()
+        known.finding_ids().filter(|id| !used.contains(id)).collect()
     }
 
     /// Returns a run's `id` and `key`. Both accept the run, because a report can show either: that depends on

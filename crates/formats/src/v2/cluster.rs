@@ -87,8 +87,8 @@ pub enum Slot {
     /// The cluster has no slot, so applications can't find it.
     #[n(0)]
     Hidden,
-    /// The cluster is at this position in `client.toml`. This variant is unused, because
-    /// [`Layout`](super::Layout) stores the slots.
+    /// The cluster is at this position in `client.toml`. The daemon doesn't write this variant, because
+    /// [`Layout`](super::Layout) stores the slots. It stays because it is part of a released format.
     #[n(1)]
     At(#[n(0)] u32),
 }

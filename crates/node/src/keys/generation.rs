@@ -232,7 +232,7 @@ impl Caller<'_> {
     fn recode_size_error(&self, error: Error) -> Error {
         match error.code {
             ReturnCode::KEY_SIZE_RANGE => {
-                self.profile_settings.recode(error, ReturnCode::ATTRIBUTE_VALUE_INVALID)
+                self.profile_settings.with_vendor_code(error, ReturnCode::ATTRIBUTE_VALUE_INVALID)
             }
             _ => error,
         }
@@ -243,7 +243,8 @@ impl Caller<'_> {
     fn unsupported_edwards_curve(&self, error: &Error) -> Error {
         let mechanism_name = MechanismType::EC_EDWARDS_KEY_PAIR_GEN.to_string();
         let message = error.message.replace(&mechanism_name, "an Edwards curve");
-        self.profile_settings.recode(Error::new(error.code, message), ReturnCode::ATTRIBUTE_VALUE_INVALID)
+        self.profile_settings
+            .with_vendor_code(Error::new(error.code, message), ReturnCode::ATTRIBUTE_VALUE_INVALID)
     }
 }
 

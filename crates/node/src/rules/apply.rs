@@ -98,12 +98,12 @@ pub(crate) fn check_supported(subject: Subject) -> Result<()> {
         let message =
             "certificates need an hsm2m.medium, and the client's option `--enable-certificate-storage`";
         let error = Quirk::CertificateStorage.refusal(code, message);
-        return Err(profile_settings.recode(error, ReturnCode::FUNCTION_FAILED));
+        return Err(profile_settings.with_vendor_code(error, ReturnCode::FUNCTION_FAILED));
     }
 
     let message = format!("the profile {} has no {}", profile_settings.profile, subject.describe());
     let vendor_code = if class == ObjectClass::Data { ReturnCode::TEMPLATE_INCOMPLETE } else { code };
-    Err(profile_settings.recode(Quirk::VendorTemplates.refusal(code, message), vendor_code))
+    Err(profile_settings.with_vendor_code(Quirk::VendorTemplates.refusal(code, message), vendor_code))
 }
 
 /// Checks that a template for a new object may have an attribute with this value.
@@ -297,7 +297,7 @@ fn unsupported_attribute(attribute: A, subject: Subject) -> Error {
     let message = format!("the profile {profile} doesn't allow {attribute} in a template for a {kind}");
 
     let error = Quirk::VendorTemplates.refusal(ReturnCode::TEMPLATE_INCONSISTENT, message);
-    subject.profile_settings.recode(error, ReturnCode::ATTRIBUTE_TYPE_INVALID)
+    subject.profile_settings.with_vendor_code(error, ReturnCode::ATTRIBUTE_TYPE_INVALID)
 }
 
 /// Returns the error for an attribute that must have its default value, but has another one. The message

@@ -94,8 +94,8 @@ static ROWS: &[Row] = &[
     row(&[A::UNWRAP_TEMPLATE],              b"YNYNYYNNN", b"YNYNYYNNN", b"-N-N--NNN", b"NNNN--NNN", b"YNYNYYNNN"),
     row(&[A::TRUSTED],                      b"NYNYYYNNY", b"NYNYYYNNN", b"NNNN---NN", b"NNNN---NN", b"NYNYYYYNY"),
     row(&[A::WRAP_WITH_TRUSTED],            b"YNYNYYYYN", b"YNYNYYYNN", b"-N-N---NN", b"NNNN---NN", b"YNYNYYYYN"),
-    // AWS's guide marks `CKA_SENSITIVE` of derived keys as read-only. This row has `1` instead, because a
-    // real cluster accepted true, and rejected false as an invalid value.
+    // AWS's guide marks `CKA_SENSITIVE` of derived keys as read-only. A real cluster accepted true, and
+    // rejected false as an invalid value. The fourth entry (derive) therefore has `1`: only the default.
     row(&[A::SENSITIVE],                    b"1N1NYYYYN", b"YNYNYYYNN", b"YNYNYYYNN", b"NNNN111NN", b"YNYNYYYYN"),
     row(&[A::EXTRACTABLE],                  b"YNYNYYYYN", b"YNYNYYYNN", b"YNYNYYYNN", b"NNNNYYYNN", b"YNYNYYYYN"),
     row(&[A::ALWAYS_SENSITIVE],             b"RNRNNNNNN", b"RNRNRRRNN", b"RNRNRRRNN", b"NNNNRRRNN", b"RRRRRRRRR"),

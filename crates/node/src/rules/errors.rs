@@ -19,7 +19,7 @@ pub(super) fn no_such_attribute(attribute: AttributeType, subject: Subject) -> E
         ReturnCode::TEMPLATE_INCONSISTENT
     };
     let error = Error::new(code, format!("a {} has no {attribute}", subject.describe()));
-    subject.profile_settings.recode(error, ReturnCode::ATTRIBUTE_TYPE_INVALID)
+    subject.profile_settings.with_vendor_code(error, ReturnCode::ATTRIBUTE_TYPE_INVALID)
 }
 
 /// Returns the error for an attribute that the caller can't set. In the message, `reason` follows the

@@ -188,12 +188,14 @@ fn unsupported_mechanism(profile_settings: ProfileSettings, kind: MechanismType,
             "the profile cloudhsm doesn't allow it in FIPS mode; create the cluster with `--mode NON_FIPS`",
         );
 
-        // For the following two uses, AWS's library doesn't return `CKR_MECHANISM_INVALID`. `recode`
-        // substitutes AWS's code if the cluster imitates AWS's return codes.
+        // For the following two uses, AWS's library doesn't return `CKR_MECHANISM_INVALID`.
+        // `with_vendor_code` substitutes AWS's code if the cluster imitates AWS's return codes.
         return match (kind, purpose) {
-            (MechanismType::DES3_KEY_GEN, _) => profile_settings.recode(error, ReturnCode::FUNCTION_FAILED),
+            (MechanismType::DES3_KEY_GEN, _) => {
+                profile_settings.with_vendor_code(error, ReturnCode::FUNCTION_FAILED)
+            }
             (MechanismType::RSA_PKCS, Purposes::DECRYPT) => {
-                profile_settings.recode(error, ReturnCode::ENCRYPTED_DATA_INVALID)
+                profile_settings.with_vendor_code(error, ReturnCode::ENCRYPTED_DATA_INVALID)
             }
             _ => error,
         };

@@ -148,7 +148,7 @@ fn defect_error(
     } else {
         Error::new(standard_code, message)
     };
-    profile_settings.recode(error, aws_code)
+    profile_settings.with_vendor_code(error, aws_code)
 }
 
 /// Returns the property of a key or a template that the profile doesn't allow. Missing attributes aren't

@@ -100,7 +100,7 @@ impl ProcessGroup {
             if is_child {
                 inner.remove_objects(|owner, _| owner.instance == hello.instance);
             }
-            inner.end_operations(|owner| owner.instance == hello.instance);
+            inner.end_operations_and_confirmations(|owner| owner.instance == hello.instance);
         }
 
         inner.connections.is_empty()
@@ -131,14 +131,14 @@ impl ProcessGroup {
     pub(crate) fn close_session(&self, session: SessionId) {
         let mut inner = self.inner.write();
         inner.remove_objects(|owner, _| owner == session);
-        inner.end_operations(|owner| owner == session);
+        inner.end_operations_and_confirmations(|owner| owner == session);
     }
 
     /// Deletes the objects of all sessions, and ends their operations.
     pub(crate) fn clear(&self) {
         let mut inner = self.inner.write();
         inner.remove_objects(|_, _| true);
-        inner.end_operations(|_| true);
+        inner.end_operations_and_confirmations(|_| true);
     }
 
     /// Deletes the private session objects of a process that logs out (PKCS#11 3.2 section 5.6.9), and ends
@@ -146,7 +146,7 @@ impl ProcessGroup {
     pub(crate) fn log_out(&self, instance: InstanceId) {
         let mut inner = self.inner.write();
         inner.remove_objects(|owner, object| owner.instance == instance && object.is(AttributeType::PRIVATE));
-        inner.end_operations(|owner| owner.instance == instance);
+        inner.end_operations_and_confirmations(|owner| owner.instance == instance);
     }
 
     /// Adds a session object.
@@ -182,6 +182,8 @@ impl ProcessGroup {
 
     /// Replaces the session object `old` with `new`. Returns `false` if another request has already changed
     /// or destroyed `old`.
+    ///
+    /// Without a login (`is_authenticated`), the object can grow only within half of the node's memory limit.
     ///
     /// # Errors
     ///
@@ -308,7 +310,7 @@ impl Inner {
     }
 
     /// Removes the multi-part operations and the unused confirmations of the selected sessions.
-    fn end_operations(&mut self, is_selected: impl Fn(SessionId) -> bool) {
+    fn end_operations_and_confirmations(&mut self, is_selected: impl Fn(SessionId) -> bool) {
         self.operations.retain(|_, operation| !is_selected(operation.owner));
         self.confirmations.retain(|(owner, _)| !is_selected(*owner));
     }

@@ -210,7 +210,7 @@ impl Caller<'_> {
             return Ok(attempt);
         }
 
-        // The user is locked.
+        // Earlier failures have locked the user. Some of them may not have reached the store yet.
         self.retry_uncommitted_failures(role, name, epoch);
         Err(self.user_locked(&self.node.replica.read(), role, name))
     }

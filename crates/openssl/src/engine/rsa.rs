@@ -214,7 +214,7 @@ unsafe fn generate(key: Opaque, bits: c_int, exponent: Opaque, _progress: Opaque
         let Some(PublicKey::Rsa { modulus, exponent }) = PublicKey::from_info(&public_key_info) else {
             return Err(UnexpectedResponse.into());
         };
-        let placeholder = Layout::RSA.number(handle, modulus.len()).ok_or(UnexpectedResponse)?;
+        let placeholder = Layout::RSA.build_placeholder(handle, modulus.len()).ok_or(UnexpectedResponse)?;
         // In a reference PEM, the primes and the CRT values are 0.
         let [n, e, d, p, q, dp, dq, inverse] =
             engine.bignums.create([modulus, exponent, &placeholder, &[], &[], &[], &[], &[]])?;
@@ -244,7 +244,7 @@ unsafe fn reference(key: Opaque) -> Option<Reference> {
     // that the key owns.
     unsafe {
         (engine.rsa.functions.RSA_get0_key)(key, &mut modulus, &mut exponent, &mut private);
-        let handle = Layout::RSA.handle(&engine.bignums.to_bytes(private))?;
+        let handle = Layout::RSA.extract_handle(&engine.bignums.to_bytes(private))?;
 
         let public = PublicKey::Rsa {
             modulus: &engine.bignums.to_bytes(modulus),

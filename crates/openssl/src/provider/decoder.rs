@@ -203,7 +203,7 @@ fn parse_reference(
 
         if let Ok(key) = parsed
             && key.is_a(openssl_name(algorithm))
-            && let Some(handle) = layout.handle(&key.bignum_param(private_param))
+            && let Some(handle) = layout.extract_handle(&key.bignum_param(private_param))
         {
             return Ok(Some(Reference { public_key_info: key.into_public_key_info()?, handle }));
         }

@@ -329,7 +329,8 @@ fn ask_point_forms(prober: &mut Prober<'_>, recipe: &Recipe) {
 fn ask_defaults(prober: &mut Prober<'_>, storage: Storage, recipe: &Recipe) {
     let subject = Subject::Default(storage, recipe.origin, recipe.kind);
 
-    // All questions share one object, which is created only if a question is still unanswered.
+    // All attributes are read from the same object or key pair. It is created on demand, because a resumed
+    // probe may already have saved every result.
     let mut handles = None;
     for attribute in attributes_to_read(recipe.kind) {
         prober.ask(subject, Question::Attribute(attribute), |prober| {

@@ -192,7 +192,7 @@ impl KeyFile {
 
         // Searching for the byte pattern of an EC reference PEM is enough, because the other kinds contain
         // that pattern too.
-        if key.windows(REFERENCE_PATTERN_LEN).any(|bytes| Layout::EC.handle(bytes).is_some()) {
+        if key.windows(REFERENCE_PATTERN_LEN).any(|bytes| Layout::EC.extract_handle(bytes).is_some()) {
             return Err(KeyFileError::ReferencePem { path: self.path.clone() });
         }
         Ok(key)

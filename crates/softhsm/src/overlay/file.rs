@@ -46,7 +46,7 @@ pub(super) struct OverlayFile {
 impl OverlayFile {
     /// Loads the records of a token's overlay. There are none if the file doesn't exist.
     pub(super) fn open(directory: TokenDirectory) -> Result<Self, StoreError> {
-        let path = directory.overlay();
+        let path = directory.overlay_path();
         let mut file = Self {
             directory,
             store: None,
@@ -71,7 +71,7 @@ impl OverlayFile {
     pub(super) fn is_current(&self) -> bool {
         match &self.store {
             Some((store, _)) => store.is_current(),
-            None => !self.directory.overlay().exists(),
+            None => !self.directory.overlay_path().exists(),
         }
     }
 
@@ -95,7 +95,7 @@ impl OverlayFile {
             return Err(StoreError::ReadOnly);
         }
 
-        let path = self.directory.overlay();
+        let path = self.directory.overlay_path();
         let _lock = self.lock_directory().map_err(|error| write_error(&path, error))?;
         if !self.is_current() {
             return Err(StoreError::Replaced);
@@ -146,7 +146,9 @@ impl OverlayFile {
         let (store, revision) = match &mut self.store {
             Some(open_store) => open_store,
             None => {
-                self.directory.add_file(path, FileStore::EMPTY).map_err(|error| write_error(path, error))?;
+                self.directory
+                    .write_atomically(path, FileStore::EMPTY)
+                    .map_err(|error| write_error(path, error))?;
                 let empty_revision = 0;
                 self.store.insert((FileStore::open(path)?, empty_revision))
             }

@@ -247,7 +247,7 @@ impl Overlay {
     /// Returns whether one of SoftHSM's files has a later change time (ctime) than the overlay's file.
     fn changed_after_overlay(&self, file_name: &str) -> bool {
         let Ok(file) = files::stamp(&self.token.path().join(file_name)) else { return false };
-        let Ok(overlay) = files::stamp(&self.file.directory.overlay()) else { return false };
+        let Ok(overlay) = files::stamp(&self.file.directory.overlay_path()) else { return false };
         file.changed > overlay.changed
     }
 
@@ -258,7 +258,7 @@ impl Overlay {
     /// modification time back, which SoftHSM never does.
     fn is_restored_copy(&self, file_name: &str) -> bool {
         let file_modified = modification_time(&self.token.path().join(file_name));
-        let overlay_modified = modification_time(&self.file.directory.overlay());
+        let overlay_modified = modification_time(&self.file.directory.overlay_path());
         self.changed_after_overlay(file_name) && file_modified < overlay_modified
     }
 

@@ -73,8 +73,8 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
     })
 }
 
-/// Adds as many local nodes to each cluster as `--nodes` specifies. Skips the clusters that belong to KMS,
-/// Private CA or the CloudHSM API.
+/// Adds as many local nodes to each cluster as `--nodes` specifies. Skips the service clusters of KMS and
+/// Private CA, and the clusters that the CloudHSM API manages.
 fn add_local_nodes(home: &Home, status: &Status, arguments: &Join) -> Result<(), CliError> {
     for cluster in &status.clusters {
         if is_service_cluster(&cluster.name) || is_managed_cluster(&cluster.name) {
@@ -140,7 +140,7 @@ fn accept_store(arguments: &AcceptStore) -> Result<Output, CliError> {
         return accept_lost_files(&home);
     }
     if let Some(api) = AwsApi::ALL.into_iter().find(|api| arguments.api.as_deref() == Some(api.name())) {
-        return accept_in_home(&home, Part::Api(api), "api", api.name());
+        return accept_now(&home, Part::Api(api), "api", api.name());
     }
 
     // Restoring an etcd snapshot rolls back all clusters at once. So if this machine uses etcd and its daemon
@@ -150,16 +150,18 @@ fn accept_store(arguments: &AcceptStore) -> Result<Output, CliError> {
         // Failing to find a default cluster isn't an error here: a machine whose daemon was rejected during
         // `join` has no `client.toml` yet.
         let default_cluster = node::select(&arguments.home, None).ok().map(|(_, cluster)| cluster);
-        return accept_in_etcd(&home, default_cluster.as_deref(), &acknowledged_clusters(&home));
+        return accept_at_next_start(&home, default_cluster.as_deref(), &acknowledged_clusters(&home));
     }
 
+    // The running daemon handles a cluster that it has failed to open, or whose store is in the home
+    // directory. Any other cluster's store is in etcd, and is compared at the next start.
     let (_, name) = node::select(&arguments.home, arguments.cluster.as_deref())?;
     let is_unavailable =
         status.is_some_and(|status| status.unserved.iter().any(|cluster| cluster.name == name));
     if is_unavailable || home.cluster(&name).exists() {
-        return accept_in_home(&home, Part::Cluster(name.clone()), "cluster", &name);
+        return accept_now(&home, Part::Cluster(name.clone()), "cluster", &name);
     }
-    accept_in_etcd(&home, Some(&name), slice::from_ref(&name))
+    accept_at_next_start(&home, Some(&name), slice::from_ref(&name))
 }
 
 fn accept_lost_files(home: &Home) -> Result<Output, CliError> {
@@ -172,7 +174,7 @@ fn accept_lost_files(home: &Home) -> Result<Output, CliError> {
 
 /// Tells the running daemon to accept the store of `part`, which is a cluster or an AWS API. The JSON output
 /// includes `name` under the key `json_key`.
-fn accept_in_home(home: &Home, part: Part, json_key: &str, name: &str) -> Result<Output, CliError> {
+fn accept_now(home: &Home, part: Part, json_key: &str, name: &str) -> Result<Output, CliError> {
     let message = format!("the daemon has accepted the store of {part}");
     let text = paragraph(format!("The daemon has accepted the store of {part}."));
 
@@ -182,7 +184,11 @@ fn accept_in_home(home: &Home, part: Part, json_key: &str, name: &str) -> Result
 
 /// Makes the daemon, at its next start, accept the state that etcd holds for `clusters`. `selected` is the
 /// cluster that the JSON output names, and has no other effect.
-fn accept_in_etcd(home: &Home, selected: Option<&str>, clusters: &[String]) -> Result<Output, CliError> {
+fn accept_at_next_start(
+    home: &Home,
+    selected: Option<&str>,
+    clusters: &[String],
+) -> Result<Output, CliError> {
     accept_older(home, clusters)?;
 
     let subject = match clusters {

@@ -13,12 +13,15 @@ use crate::Stream;
 impl SharedMemoryChannel {
     /// Sends a message.
     ///
+    /// `socket` returns the connection's socket, or `None` if the application has closed its descriptor. It
+    /// is a function because that check needs a system call, and most messages don't use the socket.
+    ///
     /// # Errors
     ///
     /// Returns `WouldBlock` if the peer doesn't read the previous message in time, `BrokenPipe` if the peer
     /// is gone, `InvalidData` if the peer claims to have read a message that wasn't sent, and the errors of
-    /// `send(2)`. After an error, [`Self::was_taken`] shows whether the peer has started to read this
-    /// message.
+    /// `send(2)`. If [`Self::was_taken`] is false after an error, the peer hasn't started to read this
+    /// message. A true result can refer to the previous message, if this one was never posted.
     pub fn write_all<'s>(&mut self, socket: impl Fn() -> Option<&'s Stream>, bytes: &[u8]) -> io::Result<()> {
         self.write(socket, [bytes, &[]], &[])
     }
@@ -37,8 +40,10 @@ impl SharedMemoryChannel {
         self.write(socket, [first, second], &[])
     }
 
-    /// Sends the concatenation of two slices as one message. `payload` goes through the data area, and may be
-    /// empty.
+    /// Sends one message that consists of `first`, `second` and `payload`.
+    ///
+    /// The first two go through the outbox. `payload` may be empty, and goes through the *data area*, a
+    /// larger part of the shared memory (`data_area.rs`). If the first two are empty, nothing is sent.
     pub(super) fn write<'s>(
         &mut self,
         socket: impl Fn() -> Option<&'s Stream>,
@@ -132,6 +137,9 @@ impl SharedMemoryChannel {
             }
 
             sleep_on(freed, freed_count, FUTEX_TIMEOUT);
+
+            // The peer has nothing to send until it has received this message. A readable socket therefore
+            // means that the peer has closed the connection.
             if socket().is_none_or(Stream::is_closed_or_readable) {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }
@@ -142,7 +150,7 @@ impl SharedMemoryChannel {
     }
 
     /// Wakes a peer that sleeps on the futex, so that it notices the closed socket without delay.
-    pub fn hang_up(&self) {
+    pub fn wake_peer_after_close(&self) {
         wake(self.memory.word(self.outbox, Word::Posted));
     }
 

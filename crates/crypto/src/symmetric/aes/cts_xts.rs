@@ -163,8 +163,8 @@ impl Cts {
         unchained.copy_from_slice(last);
         decryptor.apply(&mut unchained);
 
-        // In the positions of the zero padding, the result thus equals the bytes that were cut off the
-        // previous block. Those bytes complete that block, which can then be decrypted normally.
+        // XOR with the zero padding changes nothing, so the end of `unchained` equals the bytes that were cut
+        // off the previous block. Those bytes complete that block, which can then be decrypted normally.
         let mut restored = Zeroizing::new([0; BLOCK_LEN]);
         restored[..truncated.len()].copy_from_slice(truncated);
         restored[truncated.len()..].copy_from_slice(&unchained[truncated.len()..]);

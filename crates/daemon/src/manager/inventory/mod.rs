@@ -49,7 +49,7 @@ impl ClusterManager {
 
         self.local_stores.record_revisions();
         self.backups.record_newest_backup();
-        self.add_files_to_inventory(&ListedFile::OF_USERS);
+        self.add_files_to_inventory(&ListedFile::USER_MANAGED);
         self.copy_slots_to_inventory();
         self.inventory().repair();
     }

@@ -118,7 +118,7 @@ fn create(
 /// Returns whether a backup is missing an essential part. Configuration files and saved passwords aren't
 /// essential, because no key depends on them, and the user may have deleted them on purpose.
 fn is_missing_essential_part(backup: &BackupInfo) -> bool {
-    let optional_files = ListedFile::OF_USERS.map(ListedFile::name);
+    let optional_files = ListedFile::USER_MANAGED.map(ListedFile::name);
     backup.parts.missing.iter().any(|part| !optional_files.contains(&part.as_str()))
 }
 
@@ -139,6 +139,7 @@ fn verify(home: &Home, selection: &BackupSelector) -> Result<Output, CliError> {
         verify_without_daemon(home, selection, input.keys.as_ref())?
     } else {
         let _lock = secrets::lock(home)?;
+        // Dropping `_staged_archive` deletes the file, so it must outlive the call.
         let (source, _staged_archive) = input.stage(home)?;
         let request = ControlRequest::Backup(BackupRequest::Verify { source, keys: input.keys });
         call(home, request).map_err(map_rejection(ErrorCode::Backup))?
@@ -167,7 +168,7 @@ fn local_archive(home: &Home, selection: &BackupSelector) -> Option<PathBuf> {
         return Some(file.clone());
     }
 
-    let path = home.backups().join(selection.id.as_ref()?).with_extension("image");
+    let path = home.backup_archive(selection.id.as_ref()?);
     path.exists().then_some(path)
 }
 

@@ -45,6 +45,8 @@ pub(super) fn append_new_key(text: Text, creation: Creation, key: &Value) -> Tex
         Creation::Imported => "Imported",
         Creation::Unwrapped => "Unwrapped",
     };
+
+    // An ID without bytes becomes the empty string, so that its field is omitted.
     let id = plain_text(&key["attributes"]["id"]);
     let id = if id == EMPTY_BYTES { String::new() } else { id };
     let fields = [("key-reference", plain_text(&key["key-reference"])), ("id", id), ("uses", usages(key))];
@@ -115,7 +117,7 @@ fn quorum_value(value: &Value) -> String {
     if *value == 0 { String::new() } else { plain_text(value) }
 }
 
-/// Appends a warning unless all nodes of the cluster have confirmed that they have the key.
+/// Appends a warning if the key's description says that some node lacks the key or didn't respond.
 fn append_inconsistency_warning(text: Text, key: &Value) -> Text {
     if key["key-info"]["cluster-coverage"] == INCONSISTENT {
         return text.warning("A node lacks this key or doesn't answer: run `strongroom status`.");

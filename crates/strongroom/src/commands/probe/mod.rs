@@ -110,7 +110,7 @@ fn probe(arguments: &Probe, module: &Path, output: &Path) -> Result<Output, CliE
     }
 
     save(output, &outcome.answers)?;
-    text::describe_outcome(&outcome, result, output, &prefix)
+    text::report_outcome(&outcome, result, output, &prefix)
 }
 
 fn probe_options(arguments: &Probe, module: &Path) -> Options {

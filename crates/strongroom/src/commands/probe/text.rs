@@ -74,10 +74,11 @@ pub(super) fn print_plan(options: &Options, label_prefix: &str, saved_answer_cou
     }
 }
 
-/// Builds the command's result after the answers have been saved to `output`.
+/// Builds the command's result after the answers have been saved to `output`. If the token's objects
+/// have limited the probe to reading, this also prints a warning.
 ///
 /// Returns an error if the probe has stopped early, or if the number of objects on the token has changed.
-pub(super) fn describe_outcome(
+pub(super) fn report_outcome(
     outcome: &Outcome,
     result: Result<(), ProbeError>,
     output: &Path,

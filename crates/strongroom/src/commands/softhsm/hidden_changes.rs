@@ -25,7 +25,7 @@ pub(crate) fn describe(directory: &TokenDirectory, label: &str) -> Option<String
              files strongroom.* there also does, but discards those changes."
         ));
     }
-    if !directory.overlay().exists() {
+    if !directory.overlay_path().exists() {
         return None;
     }
 

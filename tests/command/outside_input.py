@@ -93,7 +93,8 @@ class OutsideInput(DaemonCase):
         for line in f"up --home {name}", f"configure --config aws.cfg -a 127.0.0.1:1 --log-file {name}":
             with self.subTest(line):
                 self.assertIn("isn't UTF-8", self.refusal(line))
-        self.assertFalse((self.cluster.root / name).exists())
+        # `up` creates the directory for its lock, but must not start a daemon in it.
+        self.assertEqual([path.name for path in (self.cluster.root / name).iterdir() if not path.is_dir()], ["up.lock"])
 
 
 if __name__ == "__main__":

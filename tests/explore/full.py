@@ -40,7 +40,7 @@ def overhead(box):
 def within_a_minute(box, program):
     """Explores as a user does who knows nothing of the mistake."""
     began = time.monotonic()
-    program.expect_mistake(box.explore("--budget", "1m", *program.arguments("mistaken"), code=(0, 2)))
+    program.expect_mistake(box.explore("--budget", "1m", *program.arguments("mistaken"), code=(0, 2)), all_calls=True)
     seconds = time.monotonic() - began
     assert seconds < 61, f"the budget of a minute became {seconds:.0f} s"
     return f"{seconds:.0f} s"
@@ -53,7 +53,10 @@ def catalogue(box, program, variant, jobs):
     options = ["--quick", "--jobs", str(jobs), "--budget", "30m", *limit]
     report = box.explore(*options, *program.arguments(variant), code=(0, 2), limit=1900)
     assert report["complete"], report["counts"]
-    (expect_no_finding if variant == "correct" else program.expect_mistake)(report)
+    if variant == "correct":
+        expect_no_finding(report)
+    else:
+        program.expect_mistake(report, all_calls=True)
     replays = Counter()
     for finding in report["findings"] if jobs > 1 else []:
         symptom = finding["result"], re.sub(r"\d+", "", finding["reason"])

@@ -44,6 +44,8 @@ class Program:
     check: str = ""
     # What the same mistake can cause under other failures.
     also: tuple = ()
+    # The pattern when all calls are tried, if the failure of another function then becomes the finding's example.
+    catalog_reason: str = ""
 
     @property
     def name(self):
@@ -55,20 +57,29 @@ class Program:
         check = ["--check", self.check] if self.check else []
         return [*setup, *check, "--", *build(self.source), variant]
 
-    def expect_mistake(self, report):
+    def expect_mistake(self, report, *, all_calls=False):
         """Checks that a report shows the mistake, and nothing that the program doesn't do."""
         found = [(one["result"], one["reason"]) for one in report["findings"] if one["confirmed"]]
         assert {result for result, _ in found} <= {self.result, *self.also}, f"{self.name}: false alarm in {found}"
         if self.result == "leak":
             assert report["hints"] and not found, f"{self.name}: {report['hints']}, {found}"
             found = [(run["result"], run["reason"]) for run in report["runs"]]
-        is_found = any(result == self.result and re.search(self.reason, reason) for result, reason in found)
-        assert is_found, f"{self.name}: no {self.result} with `{self.reason}` in {found}"
+        pattern = self.catalog_reason if all_calls and self.catalog_reason else self.reason
+        is_found = any(result == self.result and re.search(pattern, reason) for result, reason in found)
+        assert is_found, f"{self.name}: no {self.result} with `{pattern}` in {found}"
 
 
 TWELVE = [
     Program("api_token.c", "silent", "C_GenerateRandom never succeeded", "C_GenerateRandom", "error"),
-    Program("Archive.java", "silent", r"contract\.txt\.enc", "C_EncryptInit", "error", (AES_KEY, FILES)),
+    Program(
+        "Archive.java",
+        "silent",
+        r"contract\.txt\.enc",
+        "C_EncryptInit",
+        "error",
+        (AES_KEY, FILES),
+        catalog_reason="C_Encrypt succeeded only 1 of 2 times",
+    ),
     Program("ensure_key.c", "silent", "key", "C_GenerateKey", "lost-reply"),
     Program("sign_stream.c", "silent", "check", "C_SignFinal", "error", (EC_KEY, FILES), VERIFY),
     Program("show_key.c", "crash", "SIGSEGV", "C_GetAttributeValue", "error", (EC_KEY,)),

@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 
 use strongroom_cluster::SealedArchive;
 use strongroom_daemon_home::files::{self, FileError};
-use strongroom_daemon_home::{KeyRing, make_directory};
+use strongroom_daemon_home::{KeyRing, archive_path, make_directory};
 use strongroom_os::files::{IfExists, PRIVATE, PRIVATE_DIRECTORY, create, flush, flush_parent};
 use strongroom_store::etcd::DaemonId;
 
@@ -79,7 +79,7 @@ impl ArchiveStore {
 
     /// Returns the path of a backup's archive in the local directory.
     pub(super) fn path(&self, id: &str) -> PathBuf {
-        self.directory.join(id).with_extension("image")
+        archive_path(&self.directory, id)
     }
 
     /// Creates a *draft*: a temporary file in the local directory, which [`Self::add`] can make permanent.

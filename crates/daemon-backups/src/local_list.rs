@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use strongroom_daemon_control::BackupInfo;
 use strongroom_daemon_home::files::FileError;
-use strongroom_daemon_home::{HomeError, files};
+use strongroom_daemon_home::{ARCHIVE_EXTENSION, HomeError, files};
 use strongroom_os::files::read_regular;
 
 use super::BackupError;
@@ -61,7 +61,7 @@ impl LocalList {
                         }
                     }
                 },
-                Some("image") => archive_ids.push(id),
+                Some(ARCHIVE_EXTENSION) => archive_ids.push(id),
                 _ => {}
             }
         }

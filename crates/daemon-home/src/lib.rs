@@ -33,7 +33,7 @@ pub use inventory::{Inventory, ListedCluster, ListedFile};
 pub use inventory_file::InventoryFile;
 pub use key_ring::{KeyComparison, KeyRing};
 pub use key_source::{KeyCommand, KeyCommandError, KeySource};
-pub use paths::{Home, default_home};
+pub use paths::{ARCHIVE_EXTENSION, Home, archive_path, default_home};
 pub use root_keys::{KeyFile, KeyFileError, OtherKeysError, RootKeys};
 pub use saved_passwords::{ApprovalKey, ClusterSecrets, SavedPasswords, UserSecret};
 pub use setup::{check_private, check_socket_path, make_directory};

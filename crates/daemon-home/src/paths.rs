@@ -7,6 +7,9 @@ use strongroom_os::places;
 
 use crate::{AwsApi, ListedFile, SavedPasswords};
 
+/// The file name extension of a backup's archive.
+pub const ARCHIVE_EXTENSION: &str = "image";
+
 /// The absolute path of a home directory. The directory needn't exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Home(PathBuf);
@@ -16,6 +19,11 @@ pub struct Home(PathBuf);
 pub fn default_home() -> PathBuf {
     let configured = std::env::var_os("STRONGROOM_HOME").filter(|value| !value.is_empty());
     configured.map_or_else(places::default_home, PathBuf::from)
+}
+
+/// Returns the path of the archive of the backup `id`. `backups` is the [directory of backups](Home::backups).
+pub fn archive_path(backups: &Path, id: &str) -> PathBuf {
+    backups.join(id).with_extension(ARCHIVE_EXTENSION)
 }
 
 impl Home {
@@ -146,7 +154,7 @@ impl Home {
 
     /// The archive of the backup with this ID.
     pub fn backup_archive(&self, id: &str) -> PathBuf {
-        self.backups().join(id).with_extension("image")
+        archive_path(&self.backups(), id)
     }
 
     /// The directory with the files that restores have replaced, in one subdirectory per restore.

@@ -15,7 +15,7 @@ use strongroom_os::process;
 
 use super::{Service, status, stop_with_service};
 use crate::error::{CliError, ErrorCode};
-use crate::system::files::write_error;
+use crate::system::files::{require_utf8, write_error};
 use crate::system::privileges;
 
 /// How long the daemon may take to start. It loads all clusters of the home directory before it responds.
@@ -125,11 +125,9 @@ pub(crate) fn launch(
     options: StartOptions,
     is_temporary: bool,
 ) -> Result<(Child, Status), CliError> {
-    // The daemon reports its paths as text, so it could never tell this command that it's ready.
-    if home.path().to_str().is_none() {
-        let message = format!("the path {:?} isn't UTF-8: choose another home directory", home.path());
-        return Err(CliError::new(ErrorCode::Home, message));
-    }
+    // The daemon reports its paths as text, so it could never tell this command that it's ready. The systemd
+    // service needs no such check, because its daemon always uses the packaged home directory.
+    require_utf8(home.path(), ErrorCode::Home)?;
 
     home.prepare()?;
     let (log, log_reader) = open_log(home).map_err(|error| {

@@ -10,6 +10,7 @@ use strongroom_model::DEFAULT_PORT;
 use super::{Tool, absolute};
 use crate::args::Settings;
 use crate::error::{CliError, ErrorCode};
+use crate::system::files::require_utf8;
 
 /// The new settings of a cluster. A field that is `None` leaves its setting unchanged.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -242,9 +243,7 @@ fn value_name(value: impl ValueEnum) -> String {
 }
 
 fn utf8_path(path: &Path) -> Result<&str, CliError> {
-    path.to_str().ok_or_else(|| {
-        CliError::new(ErrorCode::Usage, format!("the path {path:?} isn't UTF-8: choose another"))
-    })
+    require_utf8(path, ErrorCode::Usage)
 }
 
 /// Parses the address of a node: `HOST`, `HOST:PORT`, `IPV6`, `[IPV6]` or `[IPV6]:PORT`.

@@ -192,7 +192,7 @@ impl Inventory {
 
 impl ListedFile {
     /// The keys and certificates of the certificate authorities.
-    pub const OF_AUTHORITIES: [Self; 4] =
+    pub const AUTHORITY_FILES: [Self; 4] =
         [Self::CustomerCa, Self::AwsRoot, Self::ManufacturerRoot, Self::ApiChain];
     /// The configuration and password files, which commands and users write.
     pub const USER_MANAGED: [Self; 3] = [Self::DaemonConfig, Self::ClientConfig, Self::SavedPasswords];

@@ -280,7 +280,7 @@ impl Recovery<'_> {
             write(&home.config(), content, files::PRIVATE)?;
         }
 
-        manager.add_files_to_inventory(&ListedFile::OF_AUTHORITIES);
+        manager.add_files_to_inventory(&ListedFile::AUTHORITY_FILES);
         manager.inventory().confirm();
         Ok(())
     }

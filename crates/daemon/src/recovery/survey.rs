@@ -211,7 +211,7 @@ fn backed_up_files(installation: &Installation) -> BTreeMap<ListedFile, Blob> {
 /// separate rules for it.
 fn listed_files(read: impl Fn(ListedFile) -> Option<Blob>) -> BTreeMap<ListedFile, Blob> {
     let mut files = BTreeMap::new();
-    for file in ListedFile::OF_AUTHORITIES.into_iter().chain(ListedFile::USER_MANAGED) {
+    for file in ListedFile::AUTHORITY_FILES.into_iter().chain(ListedFile::USER_MANAGED) {
         if let Some(content) = read(file)
             && file != CONFIG
             && is_intact(file, &content)

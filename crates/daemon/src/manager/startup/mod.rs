@@ -121,7 +121,7 @@ impl ClusterManager {
     /// Reconciles the inventory (the list of what the installation must have) with what startup has found,
     /// and logs the unavailable clusters. `found` names all clusters that have a store, even an unusable one.
     fn reconcile_inventory(&self, found: &[String]) {
-        self.add_files_to_inventory(&ListedFile::OF_AUTHORITIES);
+        self.add_files_to_inventory(&ListedFile::AUTHORITY_FILES);
         for service in self.clusters.all() {
             self.add_cluster_to_inventory(&service);
         }

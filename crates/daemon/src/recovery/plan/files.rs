@@ -66,7 +66,7 @@ impl<'a> Planner<'a> {
         // because those clusters may rely on them.
         let are_in_use = !plan.untouched(self.home).is_empty();
 
-        for file in ListedFile::OF_AUTHORITIES {
+        for file in ListedFile::AUTHORITY_FILES {
             let Some(content) = self.archive.files.get(&file) else { continue };
             match self.existing_file(plan, file) {
                 Some(existing) if existing == content => {}

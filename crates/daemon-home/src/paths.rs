@@ -21,7 +21,7 @@ pub fn default_home() -> PathBuf {
     configured.map_or_else(places::default_home, PathBuf::from)
 }
 
-/// Returns the path of the archive of the backup `id`. `backups` is the [directory of backups](Home::backups).
+/// Returns the path of the archive of the backup `id`, in the directory that [`Home::backups`] returns.
 pub fn archive_path(backups: &Path, id: &str) -> PathBuf {
     backups.join(id).with_extension(ARCHIVE_EXTENSION)
 }

@@ -34,7 +34,7 @@ PAUSE = 0.005
 
 
 class Installation:
-    """A home directory in a temporary folder."""
+    """A data directory in a temporary folder."""
 
     def __init__(self, binaries: Path, folder: Path) -> None:
         self.binaries, self.folder, self.home = binaries, folder, folder / "home"

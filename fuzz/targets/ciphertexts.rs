@@ -5,7 +5,7 @@ mod kms_inputs;
 use std::path::Path;
 use std::sync::LazyLock;
 
-// The fuzzer ends its process without destructors, so the home directory stays until the next run.
+// The fuzzer ends its process without destructors, so the data directory stays until the next run.
 static KEYS: LazyLock<kms_inputs::Keys> = LazyLock::new(|| {
     let home = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/home");
     let _ = std::fs::remove_dir_all(&home);

@@ -73,7 +73,7 @@ impl Clusters for OwnCluster {
 }
 
 impl Keys {
-    /// Starts a daemon in a new home directory, and creates the keys.
+    /// Starts a daemon in a new data directory, and creates the keys.
     pub(crate) fn new(folder: &Path) -> Self {
         let home = Home::new(folder);
         let cluster = Arc::new(OwnCluster(ClusterManager::start(&home).expect("a daemon"), home));

@@ -5,7 +5,7 @@
 //!
 //! Bound copies let one process use several configurations. A process has only one environment, and most
 //! clients pass no arguments to `C_Initialize`. So to reach a second cluster, a test kit copies the module
-//! into that cluster's home directory.
+//! into that cluster's data directory.
 
 use std::path::{Path, PathBuf};
 

@@ -188,7 +188,7 @@ fn modified_or_foreign_backup_is_refused() {
     assert!(why.contains("cluster clone already exists") && why.contains("--replace"), "{why}");
 }
 
-/// What somebody has done before he restores a backup into a home directory.
+/// What somebody has done before he restores a backup into a data directory.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Start {
     Nothing,
@@ -250,7 +250,7 @@ fn a_lost_cluster_comes_back_whatever_was_done_before() {
         }
         let (image, keys) = (image.to_str().unwrap(), safe.to_str().unwrap());
         let mut words = vec!["backup", "restore", "--file", image, "--name", "default"];
-        // Who copied the keys into the home directory needn't name them again.
+        // Who copied the keys into the data directory needn't name them again.
         if !matches!(start, Start::KeysCopied | Start::KeysExposed | Start::EmptyClusterAndKeysCopied) {
             words.extend(["--keys", keys]);
         }

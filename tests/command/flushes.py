@@ -1,4 +1,4 @@
-"""Temporary home directories aren't flushed, but survive their daemon. All other files are flushed."""
+"""Temporary data directories aren't flushed, but survive their daemon. All other files are flushed."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Root never acts as root in the home directory of another user. The tests need root, and strace."""
+"""Root never acts as root in the data directory of another user. The tests need root, and strace."""
 
 import os
 import re
@@ -16,7 +16,7 @@ OWNER = 61234
 # A test keeps these lists of all commands and options complete.
 LISTS = Path(__file__).parents[1].glob("released/interface*.txt")
 INTERFACE = [line for path in LISTS for line in path.read_text().splitlines()]
-# These have a temporary home directory, never end, need Windows, or would change the machine's libraries.
+# These have a temporary data directory, never end, need Windows, or would change the machine's libraries.
 LEFT_OUT = ("run", "explore", "trace record", "ksp register", "ksp unregister")
 LEFT_OUT += ("softhsm on", "softhsm off", "softhsm with", "cloudhsm on", "cloudhsm off")
 VALUES = {
@@ -86,7 +86,7 @@ class Root(unittest.TestCase):
         return ended.stdout
 
     def calls_as_root(self, line):
-        """Returns the system calls with which a command uses the home directory as root."""
+        """Returns the system calls with which a command uses the data directory as root."""
         traced = "%file,connect,setuid,setresuid,clone,clone3,vfork"
         ended = self.execute(f"strace -f -qq -b execve -s 300 -o calls -e trace={traced} strongroom {line}")
         self.assertNotIn("SR-USAGE", ended.stdout, "add the command's arguments to USES")

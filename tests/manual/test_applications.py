@@ -88,7 +88,7 @@ class Network(Reader):
         up = self.through("up --listen", *addresses)
         self.type("strongroom node list", *addresses)
         shutil.copy(copy(r"CA for TLS +(\S+)", up), self.folder)
-        # The other machine has the module, but not the daemon's home directory.
+        # The other machine has the module, but not the daemon's data directory.
         self.type(f"mkdir other && export STRONGROOM_HOME=$PWD/other MODULE={MODULE}")
         self.through("pkcs11-tool", "label: +far", answers=[("PIN", PIN)])
 

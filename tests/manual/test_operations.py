@@ -184,7 +184,7 @@ class RootKeys(Reader):
 
 
 class SeveralMachines(Reader):
-    """A machine is a home directory with an address of the loopback. One member of etcd has all three addresses."""
+    """A machine is a data directory with an address of the loopback. One member of etcd has all three addresses."""
 
     page = "docs/guides/several-machines.md"
     hosts = ("10.0.0.1", "10.0.0.2", "10.0.0.3")

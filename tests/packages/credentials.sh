@@ -1,6 +1,6 @@
 #!/bin/sh
 # credentials.sh PACKAGE: moves the root keys into systemd's encrypted credentials, as docs/guides/root-keys.md says.
-# It follows life.sh, and puts the keys back into the home directory at its end.
+# It follows life.sh, and puts the keys back into the data directory at its end.
 # shellcheck source=tests/packages/common.sh
 . /tmp/common.sh
 override=/etc/systemd/system/strongroom.service.d/override.conf

@@ -422,7 +422,7 @@ class Files(Filled):
             self.follow(home.refusal("up"))
             self.assertEqual((home.path / name).read_bytes(), intact)
         flip(home.path / "authorities/customerCA.key")
-        self.follow(self.cause("A CA of the home directory"))
+        self.follow(self.cause("A CA of the data directory"))
         self.assertEqual(home.causes(), {})
 
     def test_deleted_files_are_missed(self):

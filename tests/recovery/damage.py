@@ -1,4 +1,4 @@
-"""Changes, cuts and removes each kind of file of a home directory, and follows the advice."""
+"""Changes, cuts and removes each kind of file of a data directory, and follows the advice."""
 
 import re
 import shutil

@@ -65,7 +65,7 @@ def roll_back(path, earlier):
 
 
 class Installation:
-    """A home directory in which all parts have changed since an earlier copy. Its newest backup has everything."""
+    """A data directory in which all parts have changed since an earlier copy. Its newest backup has everything."""
 
     def __init__(self, home):
         self.home, folder = home, home.folder
@@ -136,7 +136,7 @@ class Installation:
     def check(self, name, harm, is_acknowledged):
         found = self.state()
         lost = {part for part, expected in self.expected.items() if found[part] != expected}
-        # docs/reference/troubles.md lists these limits.
+        # docs/reference/problems.md lists these limits.
         if (name, harm) == ("client.toml", roll_back):
             lost.discard(name)
         is_noticed_late = (name, harm) == ("clusters/default", garble) and self.reports

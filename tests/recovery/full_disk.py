@@ -1,4 +1,4 @@
-"""A home directory on a small disk that fills up. The test needs mounts of its own."""
+"""A data directory on a small disk that fills up. The test needs mounts of its own."""
 
 import os
 import subprocess

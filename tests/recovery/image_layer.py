@@ -1,4 +1,4 @@
-"""A home directory in a container image's layer, whose directories overlayfs can't rename. It needs its own mounts."""
+"""A data directory in a container image's layer, whose directories overlayfs can't rename. It needs its own mounts."""
 
 import errno
 

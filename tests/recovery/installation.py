@@ -1,4 +1,4 @@
-"""Home directories with something in every API, and a description of all that they contain."""
+"""Data directories with something in every API, and a description of all that they contain."""
 
 import base64
 import contextlib
@@ -41,7 +41,7 @@ class Case(unittest.TestCase):
         self.addCleanup(shutil.rmtree, self.folder)
 
     def home(self, name="home", config=""):
-        """Returns a home directory with more configuration, or with `None` one that doesn't exist yet."""
+        """Returns a data directory with more configuration, or with `None` one that doesn't exist yet."""
         home = Home(self.folder, name)
         self.addCleanup(home.down)
         if config is not None:
@@ -98,7 +98,7 @@ class Home:
         shutil.rmtree(self.path)
 
     def reset_to(self, copy):
-        """Replaces the home directory by a copy of a stopped one."""
+        """Replaces the data directory by a copy of a stopped one."""
         self.lose()
         self.shell(f"cp -a {copy} {self.path}")
 

@@ -1,4 +1,4 @@
-"""A home directory with the modes that Kubernetes gives a volume for `fsGroup`."""
+"""A data directory with the modes that Kubernetes gives a volume for `fsGroup`."""
 
 from pathlib import Path
 

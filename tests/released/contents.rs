@@ -1,4 +1,4 @@
-//! Everything in a released home directory is there, can be used and changed, and is there again after a restart.
+//! Everything in a released data directory is there, can be used and changed, and is there again after a restart.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! A copy of a released home directory, and the daemon that serves it.
+//! A copy of a released data directory, and the daemon that serves it.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -12,13 +12,13 @@ use strongroom_tests::clock::at_another_time;
 use strongroom_tests::level::is_full;
 use tempfile::TempDir;
 
-/// The home directory that `make.py` used, which stands in the clients' configuration.
+/// The data directory that `make.py` used, which stands in the clients' configuration.
 const MADE_AT: &str = "/tmp/strongroom-released";
 const SOON: Duration = Duration::from_secs(30);
 /// The inventory uses every key of every user.
 const LISTING: Duration = Duration::from_secs(120);
 
-/// A copy of a released home directory.
+/// A copy of a released data directory.
 pub(super) struct Released {
     folder: TempDir,
     /// What was in it.
@@ -31,7 +31,7 @@ pub(super) struct Released {
     _alone: File,
 }
 
-/// Every released home directory, by its format. Only the full level opens those after the first three,
+/// Every released data directory, by its format. Only the full level opens those after the first three,
 /// whose records differ from the present ones only by a few fields.
 pub(super) fn all() -> Vec<(String, PathBuf)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
@@ -49,7 +49,7 @@ pub(super) fn all() -> Vec<(String, PathBuf)> {
     found
 }
 
-/// Returns the home directory of the oldest format, and at the full level all of them.
+/// Returns the data directory of the oldest format, and at the full level all of them.
 pub(super) fn sample() -> Vec<(String, PathBuf)> {
     let found: Vec<_> = all().into_iter().filter(|(name, _)| is_full() || name == "1").collect();
     assert!(!found.is_empty(), "there is no home of format 1");

@@ -1,4 +1,4 @@
-//! The daemon may be killed at any moment while a home directory goes over to the newest format.
+//! The daemon may be killed at any moment while a data directory goes over to the newest format.
 
 use std::time::Duration;
 

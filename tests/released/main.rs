@@ -1,4 +1,4 @@
-//! Home directories of earlier formats, opened with this build. `tests/released` has them.
+//! Data directories of earlier formats, opened with this build. `tests/released` has them.
 
 mod contents;
 mod home;

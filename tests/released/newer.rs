@@ -1,4 +1,4 @@
-//! A home directory of a later format is left alone.
+//! A data directory of a later format is left alone.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,4 +1,4 @@
-"""A project's directory with key files and a seed file, and a home directory beside them."""
+"""A project's directory with key files and a seed file, and a data directory beside them."""
 
 import json
 import os
@@ -45,7 +45,7 @@ openssl pkcs12 -export -inkey client.key -in client.crt -certfile issuers.crt -p
 
 
 class ProjectCase(unittest.TestCase):
-    """Tests that share the key files of `KEY_FILES`. Each has its own home directory."""
+    """Tests that share the key files of `KEY_FILES`. Each has its own data directory."""
 
     maxDiff = None
 

@@ -202,7 +202,7 @@ class Kills(ProjectCase):
     def test_up_waits_for_the_daemon_that_a_killed_one_has_started(self):
         self.write_seed(ENTRIES[1])
 
-        # The first daemon locks the home directory, and gets its root keys only after the second has given up.
+        # The first daemon locks the data directory, and gets its root keys only after the second has given up.
         script = f"""cd {self.root}; touch locked
             until grep -q 'another daemon serves' home/daemon.log; do sleep 0.02; done; echo {"12" * 32} {"34" * 32}"""
         self.home.mkdir(mode=0o700)

@@ -1,6 +1,6 @@
 """Tries a PIN on all that the files of a token contain, as somebody would who has stolen them.
 
-This is a second implementation of docs/internals/softhsm-mode.md. It reads old entries of the log too, and
+This is a second implementation of docs/reference/softhsm-mode.md. It reads old entries of the log too, and
 ignores which role or token a record names.
 """
 

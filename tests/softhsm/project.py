@@ -122,7 +122,7 @@ class Project(unittest.TestCase):
             yield session
 
     def daemons(self):
-        """Returns the home directory for each process that serves a token of this class."""
+        """Returns the data directory for each process that serves a token of this class."""
         found = {}
         for process in Path("/proc").glob("[0-9]*"):
             with contextlib.suppress(OSError):

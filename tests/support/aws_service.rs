@@ -1,4 +1,4 @@
-//! A daemon that serves the AWS APIs, with a home directory of its own.
+//! A daemon that serves the AWS APIs, with a data directory of its own.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
@@ -83,7 +83,7 @@ impl Service {
         self.folder.path()
     }
 
-    /// Returns its home directory.
+    /// Returns its data directory.
     pub fn home(&self) -> PathBuf {
         self.folder.path().join("h")
     }

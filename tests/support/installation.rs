@@ -25,7 +25,7 @@ pub struct Site {
     pub machine: Machine,
     /// Its member of etcd.
     pub etcd: Member,
-    /// The home directory of its daemon.
+    /// The data directory of its daemon.
     pub home: PathBuf,
 }
 
@@ -70,7 +70,7 @@ pub fn install(folder: &Path, count: usize) -> Vec<Site> {
 }
 
 impl Site {
-    /// Returns a command of Strongroom for this machine's home directory.
+    /// Returns a command of Strongroom for this machine's data directory.
     pub fn strongroom(&self, arguments: &[&str]) -> Command {
         let mut command = self.machine.command(strongroom());
         command.args(arguments).arg("--home").arg(&self.home);
@@ -81,9 +81,9 @@ impl Site {
     ///
     /// # Panics
     ///
-    /// When the home directory has no daemon.
+    /// When the data directory has no daemon.
     pub fn signal_daemon(&self, signal: Signal) {
-        let lock = fs::read_to_string(self.home.join("lock")).expect("the lock of a home directory");
+        let lock = fs::read_to_string(self.home.join("lock")).expect("the lock of a data directory");
         let pid = lock.trim().parse().ok().and_then(Pid::from_raw).expect("the id of the daemon");
         let _ = kill_process(pid, signal);
     }

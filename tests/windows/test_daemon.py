@@ -42,7 +42,7 @@ def labels(listed):
 
 
 class DaemonCase(Case):
-    """Tests with a folder of their own. `self.home` is the home directory, or `None` for the default one."""
+    """Tests with a folder of their own. `self.home` is the data directory, or `None` for the default one."""
 
     def setUp(self):
         self.folder = self.machine.root / self.id().rpartition(".")[2][:30]

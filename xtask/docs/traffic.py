@@ -1,6 +1,6 @@
 """The application in the picture of the console: it signs and encrypts until it's terminated.
 
-`pictures.py` runs it with `strongroom run`. It prints the home directory of the cluster when its keys exist.
+`pictures.py` runs it with `strongroom run`. It prints the data directory of the cluster when its keys exist.
 """
 
 import contextlib

@@ -48,7 +48,7 @@ cargo xtask quickstart [--home DIR]   build, bring up a cluster, serve HTTPS wit
                                       (the cluster's home is target/quickstart unless named)
 cargo xtask install [--prefix DIR]    build and install the command, the module and the providers, by default in ~/.local
                                       (--etcd adds support for several machines; --binaries DIR replaces the build)
-cargo xtask uninstall [--prefix DIR]  remove those files, and keep all home directories
+cargo xtask uninstall [--prefix DIR]  remove those files, and keep all data directories
 cargo xtask test                      install what the tests need, then lint, build, and run the default level
 cargo xtask test --full               the same with the slow tests, other systems, all versions and all vectors
 cargo xtask test --since COMMIT       the default level, and what `check` adds for the changes since a commit

@@ -1,7 +1,7 @@
 //! Finds the daemon that serves a token in SoftHSM mode, and starts that daemon if it isn't running.
 //!
 //! In SoftHSM mode, the PKCS#11 module replaces SoftHSM's library, and each token's directory is served by a
-//! daemon of its own. The daemon's sockets are in its *home directory*. Before a client connects to the
+//! daemon of its own. The daemon's sockets are in its *data directory*. Before a client connects to the
 //! daemon's nodes, it performs a handshake on the *gate* socket ([`strongroom_wire::token_gate`]), in which
 //! each side checks that the other may access the token.
 
@@ -50,7 +50,7 @@ pub struct TokenDaemon {
     command: PathBuf,
     /// The `strongroom run` or `strongroom explore` under which this process runs, if any.
     run: Option<Run>,
-    /// The daemon's home directory at the time when the token was found.
+    /// The daemon's data directory at the time when the token was found.
     home: PathBuf,
     /// The address of the handshake socket in `home`.
     gate: Address,
@@ -71,7 +71,7 @@ pub struct TokenDaemon {
 /// A running daemon that has authorized this process to connect to its nodes.
 #[derive(Debug)]
 pub struct RunningDaemon {
-    /// The daemon's home directory.
+    /// The daemon's data directory.
     pub home: PathBuf,
     /// The `client.toml` with the options of the enclosing run, if there is one.
     client_config: Option<PathBuf>,
@@ -210,7 +210,7 @@ impl TokenDaemon {
         }
     }
 
-    /// Returns whether a handshake has confirmed that the home directory belongs to the token's daemon.
+    /// Returns whether a handshake has confirmed that the data directory belongs to the token's daemon.
     pub(crate) fn is_verified(&self) -> bool {
         self.is_verified.load(Ordering::Relaxed)
     }
@@ -247,7 +247,7 @@ impl TokenDaemon {
         Err(DaemonError::ExitsEarly(self.command.clone()))
     }
 
-    /// Starts a daemon in the token's current home directory unless one is running,
+    /// Starts a daemon in the token's current data directory unless one is running,
     /// and performs the handshake.
     fn start_and_handshake(&self) -> Result<Option<RunningDaemon>, DaemonError> {
         let home = self.directory.home(self.slot).map_err(DaemonError::UnreadableToken)?;
@@ -389,7 +389,7 @@ impl PartialEq for TokenDaemon {
 impl Eq for TokenDaemon {}
 
 impl RunningDaemon {
-    /// Returns a node's current address if it differs from the `configured` one. The daemon's home directory
+    /// Returns a node's current address if it differs from the `configured` one. The daemon's data directory
     /// changes when, for example, a script replaces the token's directory with a copy.
     pub(crate) fn relocated_address(&self, configured: &Endpoint) -> Option<Address> {
         let Endpoint::Unix(configured_socket) = configured else { return None };

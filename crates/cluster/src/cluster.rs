@@ -1,7 +1,7 @@
 //! The [`Cluster`] type: creating and opening a cluster, and querying its committed state.
 //!
 //! A cluster's records are encrypted under its *masking key*. The store holds that key too, encrypted under
-//! the *root key* of the daemon's home directory.
+//! the *root key* of the daemon's data directory.
 
 use std::sync::Arc;
 

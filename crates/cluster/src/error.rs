@@ -26,7 +26,7 @@ pub enum ClusterError {
     Backup(String),
     /// A backup was encrypted under different root keys than the caller supplied. Nothing has changed.
     #[error(
-        "the backup is refused: it was made with other root keys, or was changed. Copy root.key and maker.key of the home directory \
+        "the backup is refused: it was made with other root keys, or was changed. Copy root.key and maker.key of the data directory \
          where it was made into a directory, and add --keys FOLDER"
     )]
     OtherBackupKeys,

@@ -30,7 +30,7 @@ const HEAD_DOMAIN: &[u8] = b"strongroom audit head\0";
 /// The initial capacity of the buffer for a line, in bytes.
 const LINE_CAPACITY: usize = 1000;
 
-/// The key that authenticates the audit logs of a home directory.
+/// The key that authenticates the audit logs of a data directory.
 #[derive(Clone)]
 pub struct ChainKey(Blob);
 
@@ -56,7 +56,7 @@ struct HeadLine {
 }
 
 impl ChainKey {
-    /// Derives the key from the root key of the home directory.
+    /// Derives the key from the root key of the data directory.
     pub fn derive(root_key: &SealingKey) -> Self {
         Self(root_key.derive("audit log").to_bytes())
     }

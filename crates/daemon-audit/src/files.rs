@@ -145,7 +145,7 @@ impl Tail {
     }
 }
 
-/// Returns the sorted names of all clusters that have streams or should have them. A cluster in the home
+/// Returns the sorted names of all clusters that have streams or should have them. A cluster in the data
 /// directory is included even if its streams are missing.
 ///
 /// # Errors

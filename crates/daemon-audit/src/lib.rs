@@ -1,6 +1,6 @@
 //! Stores audit logs. Each node's log is a *stream* of records that are chained and authenticated.
 //!
-//! A stream is the directory `audit/CLUSTER/NODE/` in the home directory. It contains numbered files with one
+//! A stream is the directory `audit/CLUSTER/NODE/` in the data directory. It contains numbered files with one
 //! [`Record`] per line, as JSON, and the file `head`, which identifies the last record. Each record contains
 //! the SHA-256 of the previous line, and a MAC under a key that is derived from the root key.
 //! `docs/reference/audit-log.md` lists the kinds of tampering that verification detects.

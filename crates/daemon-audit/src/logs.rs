@@ -38,7 +38,7 @@ type Sinks = BTreeMap<(String, NodeId), Arc<FileSink>>;
 /// The audit logs of all nodes of a daemon. A stopped node's log stays open for the node's next start.
 pub struct Logs {
     home: Home,
-    /// The home directory's path and open handle, with which sinks detect that the directory was moved.
+    /// The data directory's path and open handle, with which sinks detect that the directory was moved.
     opened_home: Arc<(PathBuf, File)>,
     key: Mutex<ChainKey>,
     sinks: Arc<Mutex<Sinks>>,

@@ -54,7 +54,7 @@ pub(crate) struct FileSink {
     /// True if no events are pending and the file has enough reserved space. While this flag is set,
     /// `reserve` succeeds without locking `state`.
     is_ready: AtomicBool,
-    /// The home directory's path and open handle. Comparing them shows whether the directory was moved or
+    /// The data directory's path and open handle. Comparing them shows whether the directory was moved or
     /// deleted.
     home: Option<Arc<(PathBuf, File)>>,
     state: Mutex<State>,
@@ -143,7 +143,7 @@ impl FileSink {
         Self { is_disk_full: Arc::clone(is_disk_full), ..self }
     }
 
-    /// Sets the home directory. Once that directory is moved or deleted, the sink stops repairing and
+    /// Sets the data directory. Once that directory is moved or deleted, the sink stops repairing and
     /// expiring files, because the old path may belong to another daemon.
     pub(crate) fn with_home(self, home: &Arc<(PathBuf, File)>) -> Self {
         Self { home: Some(Arc::clone(home)), ..self }

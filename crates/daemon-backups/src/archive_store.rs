@@ -1,4 +1,4 @@
-//! Stores and finds backup archives: in the home directory, in an optional S3 bucket, or on other machines.
+//! Stores and finds backup archives: in the data directory, in an optional S3 bucket, or on other machines.
 //!
 //! A new archive is always written to the local directory first. That is fast and needs no other service, so
 //! an unreachable bucket never makes a backup fail. The archive is moved to the bucket later.
@@ -19,7 +19,7 @@ use super::bucket::Bucket;
 use super::catalog::new_id;
 use super::{ArchiveFile, BackupError};
 
-/// The archives of a home directory's backups.
+/// The archives of a data directory's backups.
 ///
 /// The local directory contains `ID.image` for an archive, `ID.cached` for a cached copy of an archive in the
 /// bucket, and `ID.new` for a temporary file.

@@ -1,7 +1,7 @@
-//! The catalog: the list of a home directory's backups, and the rules for changing their states.
+//! The catalog: the list of a data directory's backups, and the rules for changing their states.
 //!
 //! A backup consists of an *archive* with its content, and an *entry* with its properties. The catalog always
-//! keeps the entries in the home directory ([`LocalList`]). If several machines share their backups, each
+//! keeps the entries in the data directory ([`LocalList`]). If several machines share their backups, each
 //! change goes through the list in etcd first ([`SharedList`]).
 
 use std::path::Path;
@@ -26,7 +26,7 @@ const ID_ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 /// The number of characters after the prefix.
 const ID_SUFFIX_LEN: usize = 16;
 
-/// The entries and the archives of a home directory's backups.
+/// The entries and the archives of a data directory's backups.
 pub(super) struct Catalog {
     local: Arc<LocalList>,
     /// Serializes changes, from reading an entry to writing it. Once the list is shared, `shared` serializes

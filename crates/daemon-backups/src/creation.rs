@@ -1,5 +1,5 @@
 //! Creates backups of a single cluster, or of a whole *installation*: all clusters, AWS API records and
-//! configuration files of a home directory.
+//! configuration files of a data directory.
 //!
 //! A backup consists of an encrypted *archive*, and an *entry* in the catalog. The entry lists the backup
 //! under one cluster, its *primary* cluster. An archive can embed the archives of other, *nested* backups.

@@ -14,7 +14,7 @@ const LAST_CHANGED_FORMAT: u32 = 5;
 /// A backup's properties, tagged with the format in which they were written.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Entry {
-    /// The format of the home directory that wrote the entry. Strongroom 0.1 didn't write this member.
+    /// The format of the data directory that wrote the entry. Strongroom 0.1 didn't write this member.
     #[serde(default = "first_format")]
     format: u32,
     #[serde(flatten, with = "StoredInfo")]

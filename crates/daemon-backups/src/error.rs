@@ -42,7 +42,7 @@ pub enum BackupError {
         /// The error of the deletion.
         error: Box<Self>,
     },
-    /// `root.key` or `maker.key` differs from the key that the home directory has used so far.
+    /// `root.key` or `maker.key` differs from the key that the data directory has used so far.
     #[error(
         "root.key or maker.key has changed, so your copies couldn't decrypt a new backup: see `strongroom status`"
     )]
@@ -57,7 +57,7 @@ pub enum BackupError {
     TooLarge(std::io::Error),
     /// The root keys that the user provided don't open the archive. The string explains how they differ.
     #[error(
-        "the backup is refused: {0}. With --keys FOLDER, name the keys that the home directory had when it made the \
+        "the backup is refused: {0}. With --keys FOLDER, name the keys that the data directory had when it made the \
          backup"
     )]
     WrongKeys(&'static str),

@@ -1,6 +1,6 @@
 //! Reconciles the [`Inventory`] with the backups.
 //!
-//! The inventory lists the *parts* that a home directory must have: its clusters, the records of its AWS
+//! The inventory lists the *parts* that a data directory must have: its clusters, the records of its AWS
 //! APIs, and its configuration files. Backups contain the same parts, so they can be used to rebuild a lost
 //! inventory, or to update an outdated one.
 

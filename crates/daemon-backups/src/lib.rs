@@ -1,9 +1,9 @@
-//! Creates, stores, verifies and deletes the backups of a home directory.
+//! Creates, stores, verifies and deletes the backups of a data directory.
 //!
 //! A backup consists of an encrypted *archive* and a catalog *entry* with its properties. The archive's file
 //! is named `ID.image`, and messages also use that word.
 //!
-//! A backup covers one cluster, or a whole *installation*: all *parts* of a home directory. A part is a
+//! A backup covers one cluster, or a whole *installation*: all *parts* of a data directory. A part is a
 //! cluster, the records of one AWS API, or the configuration files. The *inventory* lists the parts that must
 //! exist, and the newest backup of each listed part never expires.
 //!
@@ -11,7 +11,7 @@
 //!
 //! - `creation` writes archives and `opened_archive` reads them, in the format of
 //!   [`strongroom_cluster::Archive`].
-//! - `archive_store` keeps archives in `backups/` in the home directory, or in an S3 `bucket`.
+//! - `archive_store` keeps archives in `backups/` in the data directory, or in an S3 `bucket`.
 //! - `catalog` keeps the entries in the same directory, and shares them with other machines through etcd.
 //! - `policy` decides when backups are created and when they expire, and `health` finds corrupt archives.
 
@@ -63,7 +63,7 @@ pub use inventory::missing_parts;
 pub use opened_archive::{OpenedArchive, open_file, verify_file, wiping_stack};
 pub use policy::{BackupPolicy, RetentionError};
 
-/// The backups of a home directory. All times in its methods are in seconds since 1970.
+/// The backups of a data directory. All times in its methods are in seconds since 1970.
 pub struct Backups {
     home: Home,
     inventory: Arc<InventoryFile>,
@@ -81,7 +81,7 @@ pub struct Backups {
 }
 
 impl Backups {
-    /// Reads the catalog of a home directory. Doesn't contact the bucket, and doesn't load the inventory.
+    /// Reads the catalog of a data directory. Doesn't contact the bucket, and doesn't load the inventory.
     pub fn open(home: &Home, keys: &Arc<KeyRing>, policy: BackupPolicy) -> Result<Self, OpenError> {
         let bucket = policy.bucket.as_ref().map(Bucket::new).transpose()?;
         let catalog = Catalog::open(&home.backups(), bucket)?;
@@ -99,7 +99,7 @@ impl Backups {
         })
     }
 
-    /// Returns the home directory to which the backups belong.
+    /// Returns the data directory to which the backups belong.
     pub const fn home(&self) -> &Home {
         &self.home
     }
@@ -157,7 +157,7 @@ impl Backups {
         self.catalog.catch_up()
     }
 
-    /// Opens a backup's archive only if it's in the home directory. Doesn't verify the archive.
+    /// Opens a backup's archive only if it's in the data directory. Doesn't verify the archive.
     pub fn open_local_archive(&self, id: &str) -> Option<ArchiveFile> {
         self.catalog.archives().open_local(id)
     }
@@ -305,7 +305,7 @@ impl Backups {
     }
 
     /// Moves local archives to the bucket, oldest first, and updates the cached copies. Stops at the first
-    /// error, so the remaining archives stay in the home directory.
+    /// error, so the remaining archives stay in the data directory.
     pub fn move_to_bucket(&self) -> Result<(), BackupError> {
         let archives = self.catalog.archives();
         if !archives.has_bucket() {

@@ -41,7 +41,7 @@ pub fn open_file(path: &Path, keys: &KeyRing) -> Result<OpenedArchive, BackupErr
 }
 
 impl Backups {
-    /// Reads and verifies an archive. Tries this home directory's key ring first, and then `user_keys`.
+    /// Reads and verifies an archive. Tries this data directory's key ring first, and then `user_keys`.
     pub fn read_with(
         &self,
         source: &BackupSource,

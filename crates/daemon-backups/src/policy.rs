@@ -28,7 +28,7 @@ pub struct BackupPolicy {
     /// The number of days after which a backup expires, from 7 to 379. A cluster's last backup, copies, and
     /// backups that a user has marked to keep don't expire.
     pub retention_days: u32,
-    /// The bucket that stores the archives. With `None`, they stay in the home directory.
+    /// The bucket that stores the archives. With `None`, they stay in the data directory.
     pub bucket: Option<BucketConfig>,
 }
 

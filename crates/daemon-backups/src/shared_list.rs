@@ -1,6 +1,6 @@
 //! The list of backups in etcd, which all machines share.
 //!
-//! Each machine also keeps the whole list in its home directory, so that it can read its backups while etcd
+//! Each machine also keeps the whole list in its data directory, so that it can read its backups while etcd
 //! is unreachable. A deleted backup stays in etcd as a tombstone: a record with an empty value. Without the
 //! tombstone, a machine that missed the deletion would publish the backup again.
 
@@ -14,7 +14,7 @@ use super::BackupError;
 use super::entry::Entry;
 use super::local_list::LocalList;
 
-/// This machine's view of the list in etcd. It applies each change to the list in the home directory.
+/// This machine's view of the list in etcd. It applies each change to the list in the data directory.
 pub(super) struct SharedList {
     local: Arc<LocalList>,
     /// The IDs of all records in etcd, including tombstones.

@@ -94,7 +94,7 @@ impl std::fmt::Display for Part {
 pub struct RotatedKeys {
     /// The ID of the first backup that is encrypted with the new keys.
     pub backup: String,
-    /// Where the daemon reads its root keys from, or `None` if they are files in the home directory.
+    /// Where the daemon reads its root keys from, or `None` if they are files in the data directory.
     pub external_source: Option<String>,
 }
 
@@ -110,7 +110,7 @@ pub struct KeyCopies {
 /// The location of a backup archive.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum BackupSource {
-    /// The backup with this ID in the home directory.
+    /// The backup with this ID in the data directory.
     Id(String),
     /// The file at this absolute path.
     File(PathBuf),

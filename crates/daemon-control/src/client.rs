@@ -31,14 +31,14 @@ const SILENT_PORT_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ControlError {
-    /// No daemon is running for the home directory.
+    /// No daemon is running for the data directory.
     #[error(
         "no daemon serves {}: start one with `{}`",
         home.display(),
         CommandTarget::of_home(home).command("up")
     )]
     NotRunning {
-        /// The path of the home directory.
+        /// The path of the data directory.
         home: PathBuf,
     },
     /// A cluster with the requested name already exists, and was left unchanged.
@@ -56,7 +56,7 @@ pub enum ControlError {
         CommandTarget::of_home(home).command("up")
     )]
     Version {
-        /// The path of the home directory.
+        /// The path of the data directory.
         home: PathBuf,
         /// The daemon's process ID in the daemon's own PID namespace, if the lock file can be read.
         pid: Option<String>,
@@ -64,7 +64,7 @@ pub enum ControlError {
     /// The response is of a different kind than the request should produce.
     #[error("the daemon's response can't be read: restart it with `strongroom down` and `strongroom up`")]
     UnexpectedResponse,
-    /// The path of the home directory is too long for a socket address.
+    /// The path of the data directory is too long for a socket address.
     #[error(transparent)]
     PathTooLong(HomeError),
     /// The daemon didn't respond in time.
@@ -77,7 +77,7 @@ pub enum ControlError {
         strongroom_os::process::KILL_COMMAND
     )]
     Timeout {
-        /// The path of the home directory.
+        /// The path of the data directory.
         home: PathBuf,
         /// The daemon's process, as in "process 1234", if the lock file can be read.
         process: Option<String>,
@@ -119,14 +119,14 @@ impl ControlError {
     }
 }
 
-/// Sends a request to the daemon of a home directory, and returns the content of the response.
+/// Sends a request to the daemon of a data directory, and returns the content of the response.
 ///
 /// `T` must be the content type of the response that [`ControlRequest`] documents for the request. `()`
 /// accepts any response.
 ///
 /// # Errors
 ///
-/// Returns [`ControlError::NotRunning`] if no daemon is running for the home directory. The other variants of
+/// Returns [`ControlError::NotRunning`] if no daemon is running for the data directory. The other variants of
 /// [`ControlError`] cover failures of the connection and errors that the daemon reports.
 pub fn call<T: FromResponse>(home: &Home, request: ControlRequest) -> Result<T, ControlError> {
     check_socket_path(&home.control()).map_err(ControlError::PathTooLong)?;
@@ -190,7 +190,7 @@ fn connect(home: &Home) -> io::Result<Option<Stream>> {
 
     // In portable mode (Windows and macOS), the control socket is a file that names a loopback port. That
     // file outlives a killed daemon, and an unrelated program that never responds may have taken over the
-    // port. So try briefly first, and then use the home directory's lock to see whether a daemon is running.
+    // port. So try briefly first, and then use the data directory's lock to see whether a daemon is running.
     // The lock isn't tested first, because the test can keep a starting daemon from acquiring it.
     match try_connect(home, SILENT_PORT_TIMEOUT) {
         Err(error) if error.kind() == io::ErrorKind::TimedOut => {
@@ -209,7 +209,7 @@ fn try_connect(home: &Home, timeout: Duration) -> io::Result<Option<Stream>> {
     }
 }
 
-/// Reads the process ID that the daemon has written to the home directory's lock file.
+/// Reads the process ID that the daemon has written to the data directory's lock file.
 fn daemon_pid(home: &Home) -> Option<String> {
     fs::read_to_string(home.lock()).ok().map(|pid| pid.trim().to_owned())
 }

@@ -168,11 +168,11 @@ pub enum ControlRequest {
     },
     /// Makes the daemon store all future clusters in etcd. Returns [`ControlResponse::Status`].
     UseEtcd(StoreSettings),
-    /// Moves a cluster's store to etcd, or back to the home directory. Returns [`ControlResponse::Cluster`].
+    /// Moves a cluster's store to etcd, or back to the data directory. Returns [`ControlResponse::Cluster`].
     MoveStore {
         /// The cluster's name.
         cluster: String,
-        /// True to move the store to etcd, and false to move it to the home directory.
+        /// True to move the store to etcd, and false to move it to the data directory.
         to_etcd: bool,
     },
     /// Creates an invitation with which another machine can join. Returns [`ControlResponse::Invited`].
@@ -390,7 +390,7 @@ pub struct CreateCluster {
     pub uninitialized: bool,
     /// Whether the daemon's owner may reset passwords. `None` selects the profile's default.
     pub password_reset: Option<bool>,
-    /// True if the customer's CA signs the cluster's certificate, and false if the home directory's CA does.
+    /// True if the customer's CA signs the cluster's certificate, and false if the data directory's CA does.
     pub own_ca: bool,
 }
 

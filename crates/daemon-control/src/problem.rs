@@ -1,5 +1,5 @@
 //! The control messages that report the problems of the daemon and its clusters, such as a full disk or a
-//! stopped node. `strongroom status` and the web console show them. `docs/reference/troubles.md` lists them
+//! stopped node. `strongroom status` and the web console show them. `docs/reference/problems.md` lists them
 //! for users, under the name *troubles*.
 
 use serde::{Deserialize, Serialize};

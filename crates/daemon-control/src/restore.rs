@@ -102,7 +102,7 @@ pub struct Restored {
     pub set_aside: Option<PathBuf>,
     /// The differences from the original installation, as messages without a final period.
     pub warnings: Vec<String>,
-    /// Whether the home directory keeps its own root keys, which differ from the backup's root keys.
+    /// Whether the data directory keeps its own root keys, which differ from the backup's root keys.
     pub has_other_keys: bool,
     /// Whether the daemon must be restarted before it can use the restored data.
     pub needs_restart: bool,

@@ -73,7 +73,7 @@ type Job = Box<dyn FnOnce() + Send>;
 impl ControlServer {
     /// Starts listening at the control socket of `home`.
     ///
-    /// The caller must hold the lock on the home directory. A socket that already exists was therefore left
+    /// The caller must hold the lock on the data directory. A socket that already exists was therefore left
     /// behind by a dead daemon, and is replaced.
     pub fn start(home: &Home, handler: Arc<dyn Handler>) -> Result<Self, HomeError> {
         let path = home.control();

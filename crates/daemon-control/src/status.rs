@@ -15,7 +15,7 @@ pub struct Status {
     pub pid: u32,
     /// The version of Strongroom that the daemon runs.
     pub version: String,
-    /// The path of the daemon's home directory.
+    /// The path of the daemon's data directory.
     pub home: PathBuf,
     /// The clusters that the daemon serves, sorted by name.
     pub clusters: Vec<ClusterStatus>,

@@ -186,7 +186,7 @@ impl ClientFile {
     }
 
     /// Returns whether a cluster's trust anchor, `ca_file`, is one of the certificates that Strongroom's
-    /// commands maintain in the home directory.
+    /// commands maintain in the data directory.
     pub fn has_own_anchor(&self, slot: usize) -> bool {
         let ca_file = self.table(slot).get("ca_file").and_then(Item::as_str).unwrap_or_default();
         let ca_file = ca_file.replace('\\', "/");

@@ -1,4 +1,4 @@
-//! The error type for operations on a home directory.
+//! The error type for operations on a data directory.
 
 use std::error::Error;
 use std::io;
@@ -11,7 +11,7 @@ use strongroom_text::CommandTarget;
 use super::key_source::KeyCommandError;
 use super::root_keys::KeyFileError;
 
-/// The reasons why a home directory, or a file or socket in it, can't be used. Each message states what
+/// The reasons why a data directory, or a file or socket in it, can't be used. Each message states what
 /// failed, why it failed, and what the user should do.
 #[derive(Debug, thiserror::Error)]
 pub enum HomeError {
@@ -46,12 +46,12 @@ pub enum HomeError {
         mode: u32,
     },
     /// The path seems to be used for something other than Strongroom, and other users can access it.
-    #[error("{} isn't a home directory of strongroom, and other users can read it: choose a new directory with --home", path.display())]
+    #[error("{} isn't a data directory of strongroom, and other users can read it: choose a new directory with --home", path.display())]
     NoHome {
-        /// The path that was given as the home directory.
+        /// The path that was given as the data directory.
         path: PathBuf,
     },
-    /// The home directory, or a directory in it, belongs to another user.
+    /// The data directory, or a directory in it, belongs to another user.
     #[error("{} belongs to {owner}: run strongroom as that user, or choose another directory with --home", path.display())]
     NotOurs {
         /// The path of the file or directory.
@@ -59,20 +59,20 @@ pub enum HomeError {
         /// The user who owns the path.
         owner: User,
     },
-    /// The directory belongs to another user, like a Kubernetes volume. The current user could create a home
+    /// The directory belongs to another user, like a Kubernetes volume. The current user could create a data
     /// directory inside it instead.
     #[error("{0} belongs to {owner}, and other users can read or write it: use a directory inside it, with `--home {1}`", path.display(), quoted_path(path.join("strongroom")))]
     SharedVolume {
-        /// The path that was given as the home directory.
+        /// The path that was given as the data directory.
         path: PathBuf,
         /// The user who owns the directory.
         owner: User,
     },
-    /// Another daemon serves this home directory.
+    /// Another daemon serves this data directory.
     #[error("another daemon serves {} ({}): stop it with `{}`, or choose another directory with --home",
         home.display(), pid.map_or_else(|| "process id unknown".to_owned(), |pid| format!("process {pid}")), CommandTarget::of_home(home).command("down"))]
     Busy {
-        /// The path of the home directory.
+        /// The path of the data directory.
         home: PathBuf,
         /// The process ID of the other daemon, if it's known.
         pid: Option<u32>,
@@ -87,18 +87,18 @@ pub enum HomeError {
         /// The maximum length on this system, in bytes.
         max: usize,
     },
-    /// A later version of Strongroom wrote the home directory, in a format that this version can't read.
+    /// A later version of Strongroom wrote the data directory, in a format that this version can't read.
     #[error("{} has format {format}, which Strongroom {} can't read: use Strongroom {readable_since} or later. Nothing was changed",
         home.display(), env!("CARGO_PKG_VERSION"))]
     LaterFormat {
-        /// The path of the home directory.
+        /// The path of the data directory.
         home: PathBuf,
-        /// The number of the home directory's format.
+        /// The number of the data directory's format.
         format: u32,
         /// The oldest version of Strongroom that can read the format.
         readable_since: String,
     },
-    /// A key file in the home directory can't be used.
+    /// A key file in the data directory can't be used.
     #[error("{}: {problem}", path.display())]
     RootKey {
         /// The path of the key file.
@@ -142,12 +142,12 @@ impl HomeError {
     }
 }
 
-/// Returns the advice to append to an I/O error that probably affects the whole home directory. Returns an
+/// Returns the advice to append to an I/O error that probably affects the whole data directory. Returns an
 /// empty string for other errors.
 fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::PermissionDenied => {
-            "; choose a home directory that you can write to, with --home"
+            "; choose a data directory that you can write to, with --home"
         }
         _ => "",
     }

@@ -1,4 +1,4 @@
-//! Reads and upgrades `format.json`, which records the storage format of the whole home directory.
+//! Reads and upgrades `format.json`, which records the storage format of the whole data directory.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -24,7 +24,7 @@ struct FormatFile {
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "it doesn't say which format the home directory has ({0}): delete the file, unless a later version of Strongroom has used the directory"
+    "it doesn't say which format the data directory has ({0}): delete the file, unless a later version of Strongroom has used the directory"
 )]
 struct CorruptFormatError(serde_json::Error);
 
@@ -33,7 +33,7 @@ impl Home {
         self.path().join("format.json")
     }
 
-    /// Checks that this version can read the home directory, without writing anything.
+    /// Checks that this version can read the data directory, without writing anything.
     ///
     /// # Errors
     ///
@@ -56,12 +56,12 @@ impl Home {
         files::has_entries(&self.clusters())
     }
 
-    /// Records that the home directory has the newest format. Call this before writing anything in that
+    /// Records that the data directory has the newest format. Call this before writing anything in that
     /// format.
     ///
     /// # Errors
     ///
-    /// - [`HomeError::LaterFormat`] if a later version wrote the home directory.
+    /// - [`HomeError::LaterFormat`] if a later version wrote the data directory.
     /// - [`HomeError::DamagedSettings`] if `format.json` is corrupt.
     /// - [`HomeError::Io`] if `format.json` can't be accessed.
     pub fn raise_format(&self) -> Result<(), HomeError> {
@@ -76,7 +76,7 @@ impl Home {
         files::replace(&path, &json, files::PRIVATE).map_err(|error| HomeError::io("write", &path, error))
     }
 
-    /// Returns the home directory's format, or an error if this version can't read that format.
+    /// Returns the data directory's format, or an error if this version can't read that format.
     pub(crate) fn format(&self) -> Result<u32, HomeError> {
         let path = self.format_file();
         let json = match fs::read(&path) {

@@ -1,4 +1,4 @@
-//! The inventory, which lists the *parts* that a home directory must have: its clusters, the records of its
+//! The inventory, which lists the *parts* that a data directory must have: its clusters, the records of its
 //! AWS APIs, and its CA and configuration files. Without this list, a lost part would look like a part that
 //! never existed.
 
@@ -30,7 +30,7 @@ const MAX_LEGACY_LEN: usize = 256 * 1024;
 pub struct Inventory {
     /// The clusters, by name.
     pub clusters: BTreeMap<String, ListedCluster>,
-    /// The APIs whose records are in the home directory.
+    /// The APIs whose records are in the data directory.
     pub apis: BTreeSet<AwsApi>,
     /// The CA files and configuration files that must exist.
     pub files: BTreeSet<ListedFile>,
@@ -111,7 +111,7 @@ pub enum ListedFile {
 }
 
 impl Inventory {
-    /// The name of the file, in a home directory and in backup archives.
+    /// The name of the file, in a data directory and in backup archives.
     pub const FILE: &str = "inventory.json";
     /// The maximum size of the file, in MiB.
     pub(crate) const MAX_FILE_MIB: u64 = 1;
@@ -197,7 +197,7 @@ impl ListedFile {
     /// The configuration and password files, which commands and users write.
     pub const USER_MANAGED: [Self; 3] = [Self::DaemonConfig, Self::ClientConfig, Self::SavedPasswords];
 
-    /// Returns the path relative to the home directory, with `/` as the separator.
+    /// Returns the path relative to the data directory, with `/` as the separator.
     pub const fn name(self) -> &'static str {
         match self {
             Self::CustomerCa => "authorities/customerCA.key",
@@ -215,7 +215,7 @@ impl ListedFile {
         self.name().strip_prefix("authorities/")?.strip_suffix(".key")
     }
 
-    /// Returns the file's path in a home directory.
+    /// Returns the file's path in a data directory.
     pub fn path(self, home: &Home) -> PathBuf {
         let mut path = home.path().to_owned();
         path.extend(self.name().split('/'));

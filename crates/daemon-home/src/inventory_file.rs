@@ -1,5 +1,5 @@
 //! Loads and saves `inventory.json`, and rebuilds the file if it's lost. The file stores the [`Inventory`]:
-//! the clusters, AWS API records and files that a home directory must have.
+//! the clusters, AWS API records and files that a data directory must have.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,10 +11,10 @@ use crate::{Home, Inventory, ListedFile, files};
 
 /// The file that early builds of version 0.5 wrote instead of `inventory.json`.
 const LEGACY_FILE: &str = "clusters.json";
-/// The first format in which a home directory always has `inventory.json` or [`LEGACY_FILE`].
+/// The first format in which a data directory always has `inventory.json` or [`LEGACY_FILE`].
 const FIRST_FORMAT_WITH_INVENTORY: u32 = 5;
 
-/// The inventory of a home directory, kept in memory and saved after each change. Callers must not remove an
+/// The inventory of a data directory, kept in memory and saved after each change. Callers must not remove an
 /// entry just because its data is missing, but only when that data is deleted on purpose.
 pub struct InventoryFile {
     home: Home,
@@ -61,14 +61,14 @@ impl InventoryFile {
         rebuilt.extend(from_backups());
 
         // Flag the inventory as rebuilt only after a loss. A corrupt file is always a loss, but a missing
-        // file is normal in an unused home directory, or in one from an older version.
+        // file is normal in an unused data directory, or in one from an older version.
         let is_upgrade = legacy_path.exists()
             || self.home.format().is_ok_and(|format| format < FIRST_FORMAT_WITH_INVENTORY);
         let is_used = rebuilt != Inventory::default() || self.home.has_clusters();
         let is_corrupt = self.path().exists();
         rebuilt.is_rebuilt = is_corrupt || (is_used && !is_upgrade);
 
-        // In a used home directory, force a write even if the inventory is empty. Otherwise, after a crash,
+        // In a used data directory, force a write even if the inventory is empty. Otherwise, after a crash,
         // the next start would find the new format without an inventory, and would report a loss.
         self.state.lock().is_saved = !is_used;
         self.change(|inventory| *inventory = rebuilt);
@@ -120,7 +120,7 @@ impl InventoryFile {
     /// Rewrites the file if it was corrupted, removed or replaced while the daemon ran.
     pub fn repair(&self) {
         let mut state = self.state.lock();
-        // A missing file counts as an empty inventory, because an unused home directory needs no file.
+        // A missing file counts as an empty inventory, because an unused data directory needs no file.
         state.is_saved &= self.read().unwrap_or_default() == state.inventory;
         drop(state);
 

@@ -1,4 +1,4 @@
-//! The key ring: a home directory's current root keys, and all previous ones.
+//! The key ring: a data directory's current root keys, and all previous ones.
 //!
 //! Root keys come in *pairs* of `root.key` and `maker.key`, and a *rotation* replaces the current pair. The
 //! current keys encrypt clusters, CAs and new backups. Previous keys decrypt old backups. The first root key
@@ -20,7 +20,7 @@ use crate::key_ring_file::{KeyRingFile, key_id};
 use crate::root_keys::{key_file_error, load_key};
 use crate::{Home, HomeError, KeyFile, KeyFileError, KeySource, RootKeys, files};
 
-/// All root keys of a home directory. A key ring dereferences to its current keys.
+/// All root keys of a data directory. A key ring dereferences to its current keys.
 #[derive(Clone)]
 pub struct KeyRing {
     current: Arc<RootKeys>,
@@ -64,7 +64,7 @@ impl KeyRing {
         Self { current, all, source: KeySource::Files, changed: None }
     }
 
-    /// Loads the keys for a daemon, which must have locked the home directory. Finishes an interrupted
+    /// Loads the keys for a daemon, which must have locked the data directory. Finishes an interrupted
     /// rotation, and creates missing key files if no data depends on them yet.
     ///
     /// A key that doesn't match `keyring.json` isn't an error. [`Self::changed`] reports such a key.
@@ -80,7 +80,7 @@ impl KeyRing {
 
         let mut ring = Self::from_stored_or_copy(home, Arc::new(keys), stored.as_ref(), source);
 
-        // Accept different keys in an unused home directory, because that is how a user prepares a restore.
+        // Accept different keys in an unused data directory, because that is how a user prepares a restore.
         if ring.changed.is_some() && !is_in_use(home) {
             ring.changed = None;
         }
@@ -138,19 +138,19 @@ impl KeyRing {
         self.all.iter().any(|pair| stored.matches(KeyFile::Root, &pair.root))
     }
 
-    /// Returns whether a home directory has an intact `keyring.json` or copy. Formats 1 and 2 have neither.
+    /// Returns whether a data directory has an intact `keyring.json` or copy. Formats 1 and 2 have neither.
     pub fn is_saved(home: &Home) -> bool {
         KeyRingFile::read(home).is_some()
     }
 
-    /// Returns which key, if any, differs from the one that the home directory has used so far. Callers must
+    /// Returns which key, if any, differs from the one that the data directory has used so far. Callers must
     /// not encrypt anything under a changed key.
     pub const fn changed(&self) -> Option<KeyFile> {
         self.changed
     }
 
     /// Returns a ring that accepts a changed root key as the correct one. The caller must have verified that
-    /// the key decrypts the data. That is the case if a home directory in an earlier format, which has no
+    /// the key decrypts the data. That is the case if a data directory in an earlier format, which has no
     /// `keyring.json`, was copied over a new one.
     ///
     /// Returns `None` if the root key hasn't changed, if a key file can't be loaded, or if the stored ring
@@ -232,7 +232,7 @@ impl KeyRing {
 
     /// Detects that a user has copied new keys to this machine after a rotation on another machine. Returns
     /// the published ring if it has the same current keys as this ring, and also contains the root key that
-    /// the home directory has used so far.
+    /// the data directory has used so far.
     pub fn rotated_elsewhere(&self, home: &Home, published: &[u8]) -> Option<Self> {
         let stored = KeyRingFile::read(home)?;
         Self::published(&self.current, published, &self.source).filter(|ring| ring.descends_from(&stored))
@@ -266,7 +266,7 @@ impl KeyRing {
         self.to_stored().write(home)
     }
 
-    /// Writes the key files and the ring, so that the directory can be used as a home directory. Keys from an
+    /// Writes the key files and the ring, so that the directory can be used as a data directory. Keys from an
     /// external source aren't written.
     pub fn install(&self, home: &Home) -> io::Result<()> {
         if !self.source.is_external() {
@@ -337,12 +337,12 @@ fn history_key(current: &RootKeys) -> SealingKey {
     current.root.derive("key ring")
 }
 
-/// Returns whether a home directory has any data that depends on its root keys.
+/// Returns whether a data directory has any data that depends on its root keys.
 fn is_in_use(home: &Home) -> bool {
     home.has_clusters() || files::has_entries(&home.backups()) || home.store_settings().exists()
 }
 
-/// Fails if the home directory was used with keys from an external source, and has no `root.key`.
+/// Fails if the data directory was used with keys from an external source, and has no `root.key`.
 fn check_keys_are_local(home: &Home, stored: &KeyRingFile) -> Result<(), HomeError> {
     if stored.is_external && !home.root_key().exists() {
         return Err(key_file_error(&home.root_key(), KeyFileError::Elsewhere));

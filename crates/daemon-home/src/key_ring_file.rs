@@ -15,16 +15,16 @@ use crate::{Home, KeyFile, RootKeys, files};
 const KEY_ID_LEN: usize = 16;
 const CHECKSUM_LEN: usize = 16;
 
-/// The IDs of a home directory's current root keys, and its encrypted previous keys.
+/// The IDs of a data directory's current root keys, and its encrypted previous keys.
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyRingFile {
-    /// The storage format of the home directory.
+    /// The storage format of the data directory.
     pub(crate) format: u32,
     /// The [`key_id`] of `root.key`.
     pub(crate) root_id: String,
     /// The [`key_id`] of `maker.key`.
     pub(crate) maker_id: String,
-    /// Whether the current keys are kept outside the home directory.
+    /// Whether the current keys are kept outside the data directory.
     pub(crate) is_external: bool,
     /// The previous keys, encrypted under the current root key, in hexadecimal. Empty until the first
     /// rotation.

@@ -1,4 +1,4 @@
-//! Reads the root keys from their source: files in the home directory, systemd's credentials, or a command.
+//! Reads the root keys from their source: files in the data directory, systemd's credentials, or a command.
 //! `root.key` protects the clusters. Backups need both `root.key` and `maker.key`.
 
 use std::fs::File;
@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The source of the root keys. The daemon writes keys only to [`Self::Files`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum KeySource {
-    /// `root.key` and `maker.key` in the home directory.
+    /// `root.key` and `maker.key` in the data directory.
     #[default]
     Files,
     /// `root.key` and `maker.key` in a directory to which systemd controls access
@@ -64,14 +64,14 @@ pub enum KeyCommandError {
 
 impl KeySource {
     /// Chooses the first available source: the configured command, then this process's systemd credentials if
-    /// they contain a key, then the files in the home directory.
+    /// they contain a key, then the files in the data directory.
     pub fn choose(command: Option<KeyCommand>) -> Self {
         if let Some(command) = command {
             return Self::Command(command);
         }
 
         if let Some(path) = env::var_os("CREDENTIALS_DIRECTORY").filter(|path| !path.is_empty()) {
-            // Use `Home` to build the paths, because the key files have the same names as in a home
+            // Use `Home` to build the paths, because the key files have the same names as in a data
             // directory.
             let credentials = Home::new(path);
             if credentials.root_key().exists() || credentials.maker_key().exists() {
@@ -82,7 +82,7 @@ impl KeySource {
         Self::Files
     }
 
-    /// Returns whether the keys are kept outside the home directory.
+    /// Returns whether the keys are kept outside the data directory.
     pub fn is_external(&self) -> bool {
         *self != Self::Files
     }
@@ -107,7 +107,7 @@ impl KeySource {
 impl fmt::Display for KeySource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Files => f.write_str("the home directory"),
+            Self::Files => f.write_str("the data directory"),
             Self::Credentials(directory) => write!(f, "the credentials in {}", directory.display()),
             Self::Command(command) => write!(f, "the command {}", command.program()),
         }

@@ -1,4 +1,4 @@
-//! The daemon's home directory: its files, their permissions, its lock, and its root keys.
+//! The daemon's data directory: its files, their permissions, its lock, and its root keys.
 //!
 //! [`Home`] provides the paths of the files, which `docs/internals/storage.md` describes. [`KeyRing`] holds
 //! the root keys, which encrypt clusters and backups. [`Inventory`] lists the clusters, AWS API records and

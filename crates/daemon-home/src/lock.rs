@@ -1,4 +1,4 @@
-//! The lock file, which ensures that only one daemon serves a home directory at a time.
+//! The lock file, which ensures that only one daemon serves a data directory at a time.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek, Write};
@@ -8,7 +8,7 @@ use strongroom_os::files::{self, IfExists, PRIVATE};
 use crate::{Home, HomeError};
 
 impl Home {
-    /// Returns whether a daemon holds the home directory's lock, even if that daemon runs in another
+    /// Returns whether a daemon holds the data directory's lock, even if that daemon runs in another
     /// container.
     pub fn is_taken(&self) -> bool {
         files::is_locked(&self.lock())
@@ -21,7 +21,7 @@ impl Home {
         files::lock_holder(&self.lock())
     }
 
-    /// Locks the home directory, and writes this process's ID to the lock file. The lock is held until the
+    /// Locks the data directory, and writes this process's ID to the lock file. The lock is held until the
     /// returned file is closed.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! [`Home`], and the paths of the files in a home directory.
+//! [`Home`], and the paths of the files in a data directory.
 
 use std::path::{Path, PathBuf};
 
@@ -10,11 +10,11 @@ use crate::{AwsApi, ListedFile, SavedPasswords};
 /// The file name extension of a backup's archive.
 pub const ARCHIVE_EXTENSION: &str = "image";
 
-/// The absolute path of a home directory. The directory needn't exist.
+/// The absolute path of a data directory. The directory needn't exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Home(PathBuf);
 
-/// Returns the default home directory: `$STRONGROOM_HOME` if it's set, and otherwise the
+/// Returns the default data directory: `$STRONGROOM_HOME` if it's set, and otherwise the
 /// [system's default location](places::default_home).
 pub fn default_home() -> PathBuf {
     let configured = std::env::var_os("STRONGROOM_HOME").filter(|value| !value.is_empty());
@@ -27,19 +27,19 @@ pub fn archive_path(backups: &Path, id: &str) -> PathBuf {
 }
 
 impl Home {
-    /// Refers to the home directory at `path`. A relative path is resolved against the current directory.
+    /// Refers to the data directory at `path`. A relative path is resolved against the current directory.
     pub fn new(path: impl AsRef<Path>) -> Self {
         let path = path.as_ref();
         Self(std::path::absolute(path).unwrap_or_else(|_| path.to_owned()))
     }
 
-    /// Refers to the home directory that directly contains `file`.
+    /// Refers to the data directory that directly contains `file`.
     pub fn of_file(file: &Path) -> Self {
         let parent = file.parent().filter(|parent| *parent != Path::new(""));
         Self::new(parent.unwrap_or(Path::new(".")))
     }
 
-    /// Returns the path of the home directory itself.
+    /// Returns the path of the data directory itself.
     pub fn path(&self) -> &Path {
         &self.0
     }
@@ -167,7 +167,7 @@ impl Home {
         self.0.join(if api == AwsApi::CloudHsm { "aws" } else { api.name() })
     }
 
-    /// Returns whether any AWS API stores its records in the home directory, as opposed to etcd.
+    /// Returns whether any AWS API stores its records in the data directory, as opposed to etcd.
     pub fn has_aws_records(&self) -> bool {
         AwsApi::ALL.into_iter().any(|api| self.records_of(api).exists())
     }

@@ -1,4 +1,4 @@
-//! Loads and creates the key files in the home directory: `root.key`, and `maker.key`, which stands in for
+//! Loads and creates the key files in the data directory: `root.key`, and `maker.key`, which stands in for
 //! the HSM manufacturer's backup key. The daemon creates both files at its first start.
 
 use std::fs;
@@ -64,17 +64,17 @@ pub enum KeyFileError {
     Damaged(strongroom_model::Error),
     /// The key doesn't match its ID in `keyring.json`.
     #[error(
-        "it was changed or removed, or belongs to another home directory: restore the file from your newest copy"
+        "it was changed or removed, or belongs to another data directory: restore the file from your newest copy"
     )]
     Changed,
     /// A key from an external source doesn't match its ID in `keyring.json`. The string describes the source.
     #[error(
-        "the key from {0} isn't the one of this home directory: provide the newest keys there, and restart the daemon"
+        "the key from {0} isn't the one of this data directory: provide the newest keys there, and restart the daemon"
     )]
     ChangedIn(String),
-    /// The home directory was used with keys from an external source, but no such source is configured.
+    /// The data directory was used with keys from an external source, but no such source is configured.
     #[error(
-        "the root keys of this home directory are kept elsewhere: start the daemon with its credentials or its \
+        "the root keys of this data directory are kept elsewhere: start the daemon with its credentials or its \
          `root_keys.command`, or set CREDENTIALS_DIRECTORY to a directory with both keys"
     )]
     Elsewhere,
@@ -117,7 +117,7 @@ pub enum OtherKeysError {
 }
 
 impl KeyFile {
-    /// Returns the path of this key's file in a home directory.
+    /// Returns the path of this key's file in a data directory.
     pub fn path(self, home: &Home) -> PathBuf {
         match self {
             Self::Root => home.root_key(),
@@ -148,14 +148,14 @@ impl RootKeys {
         bytes
     }
 
-    /// Loads a home directory's keys. Creates a missing key if no data depends on it yet.
+    /// Loads a data directory's keys. Creates a missing key if no data depends on it yet.
     pub(crate) fn load_or_create(home: &Home) -> Result<Self, HomeError> {
         let root = load_or_create_key(home, &home.root_key(), &[home.clusters(), home.backups()])?;
         let maker = load_or_create_key(home, &home.maker_key(), &[home.backups()])?;
         Ok(Self { root, maker })
     }
 
-    /// Loads a home directory's keys. Fails if either key file is missing.
+    /// Loads a data directory's keys. Fails if either key file is missing.
     pub fn load(home: &Home) -> Result<Self, HomeError> {
         let root = load_required_key(home, &home.root_key())?;
         let maker = load_required_key(home, &home.maker_key())?;

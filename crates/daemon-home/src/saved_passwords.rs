@@ -16,7 +16,7 @@ use crate::Home;
 /// The maximum size of `secrets.json` that the daemon reads, in MiB.
 const MAX_FILE_MIB: u64 = 16;
 
-/// The saved secrets of all clusters in a home directory, by cluster name.
+/// The saved secrets of all clusters in a data directory, by cluster name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedPasswords(BTreeMap<String, ClusterSecrets>);
 
@@ -98,10 +98,10 @@ impl ClusterSecrets {
 }
 
 impl SavedPasswords {
-    /// The name of the file, in a home directory and in backup archives.
+    /// The name of the file, in a data directory and in backup archives.
     pub const FILE: &str = "secrets.json";
 
-    /// Reads a home directory's `secrets.json`. A missing or corrupt file is treated as empty.
+    /// Reads a data directory's `secrets.json`. A missing or corrupt file is treated as empty.
     pub fn read(home: &Home) -> Self {
         match read_at_most(&home.secrets(), MAX_FILE_MIB) {
             Ok(content) => Self::parse(&Blob::from(content)),

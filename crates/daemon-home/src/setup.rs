@@ -1,4 +1,4 @@
-//! Creates a home directory, and checks its owner and its permissions.
+//! Creates a data directory, and checks its owner and its permissions.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -9,7 +9,7 @@ use strongroom_os::files::{Access, PRIVATE_DIRECTORY, access, create_directory, 
 use crate::volume::LOST_AND_FOUND;
 use crate::{Home, HomeError};
 
-/// The mode of the home directory and of its shared subdirectories. Other users can reach sockets and public
+/// The mode of the data directory and of its shared subdirectories. Other users can reach sockets and public
 /// files by name, but can't list the directory.
 pub(crate) const HOME_MODE: u32 = 0o711;
 /// The read and write permissions of the group and of other users.
@@ -18,7 +18,7 @@ const OTHERS_READ_WRITE: u32 = 0o066;
 const NO_FORBIDDEN_BITS: u32 = 0;
 
 impl Home {
-    /// Creates the home directory and its subdirectories if they are missing, and checks their permissions.
+    /// Creates the data directory and its subdirectories if they are missing, and checks their permissions.
     ///
     /// # Errors
     ///
@@ -55,7 +55,7 @@ impl Home {
     }
 
     /// Removes the sockets that a killed daemon left behind. No process listens on them, and their nodes may
-    /// no longer be members of a cluster. The caller must hold the home directory's lock.
+    /// no longer be members of a cluster. The caller must hold the data directory's lock.
     pub fn remove_sockets(&self) {
         let Ok(entries) = fs::read_dir(self.sockets()) else { return };
 
@@ -69,7 +69,7 @@ impl Home {
         }
     }
 
-    /// Checks that the current user owns the home directory, and that other users can at most traverse it. If
+    /// Checks that the current user owns the data directory, and that other users can at most traverse it. If
     /// others can read or write it, chooses the error with the most useful advice.
     fn check_permissions(&self) -> Result<(), HomeError> {
         let exposed = match check_private(self.path(), OTHERS_READ_WRITE, HOME_MODE) {

@@ -1,7 +1,7 @@
-//! Temporary home directories. They are deleted after use, so their files needn't be flushed to disk.
+//! Temporary data directories. They are deleted after use, so their files needn't be flushed to disk.
 //!
-//! A marker file identifies a temporary home directory. Unlike a command-line option, the marker outlasts a
-//! restart and is seen by all commands. Unlike an environment variable, it doesn't affect other home
+//! A marker file identifies a temporary data directory. Unlike a command-line option, the marker outlasts a
+//! restart and is seen by all commands. Unlike an environment variable, it doesn't affect other data
 //! directories. The marker contains the directory's canonical path, so it has no effect in a copy of the
 //! directory.
 
@@ -16,7 +16,7 @@ use crate::{Home, HomeError};
 const MAX_MARKER_MIB: u64 = 1;
 
 impl Home {
-    /// Prepares the home directory and marks it as temporary, so that no process flushes its files.
+    /// Prepares the data directory and marks it as temporary, so that no process flushes its files.
     ///
     /// # Errors
     ///
@@ -29,7 +29,7 @@ impl Home {
         Ok(())
     }
 
-    /// Disables this process's flushes inside the home directory, if the directory is marked as temporary.
+    /// Disables this process's flushes inside the data directory, if the directory is marked as temporary.
     pub fn skip_flushes_if_temporary(&self) {
         let Ok(marked_path) = files::read_regular(&self.temporary_marker(), MAX_MARKER_MIB) else { return };
         let Ok(canonical) = files::canonical(self.path()) else { return };

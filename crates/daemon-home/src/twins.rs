@@ -1,7 +1,7 @@
 //! Stores the files of twins. A *twin* is a cluster that imitates another PKCS#11 device, and its *twin file*
 //! describes that device's behavior.
 //!
-//! The home directory has a copy of each twin file as `twins/CLUSTER/NAME`. The copy keeps the original's
+//! The data directory has a copy of each twin file as `twins/CLUSTER/NAME`. The copy keeps the original's
 //! name, because the twin's error messages cite that name.
 
 use std::fs;
@@ -15,7 +15,7 @@ const TWINS_DIRECTORY: &str = "twins";
 const TWIN_FILE_MODE: u32 = files::PUBLIC;
 
 impl Home {
-    /// Saves a cluster's twin file, and returns its path relative to the home directory.
+    /// Saves a cluster's twin file, and returns its path relative to the data directory.
     ///
     /// # Errors
     ///
@@ -35,7 +35,7 @@ impl Home {
         Ok(format!("{TWINS_DIRECTORY}/{cluster}/{name}"))
     }
 
-    /// Returns the paths of a cluster's twin files, relative to the home directory. A cluster has more than
+    /// Returns the paths of a cluster's twin files, relative to the data directory. A cluster has more than
     /// one such file only after a restore or a crash.
     pub fn twin_files(&self, cluster: &str) -> Vec<String> {
         let Ok(entries) = fs::read_dir(self.path().join(TWINS_DIRECTORY).join(cluster)) else {
@@ -47,7 +47,7 @@ impl Home {
             .collect()
     }
 
-    /// Returns whether any cluster has a twin file in this home directory.
+    /// Returns whether any cluster has a twin file in this data directory.
     pub fn has_twin_files(&self) -> bool {
         let Ok(clusters) = fs::read_dir(self.path().join(TWINS_DIRECTORY)) else { return false };
         clusters.flatten().any(|cluster| !self.twin_files(&cluster.file_name().to_string_lossy()).is_empty())

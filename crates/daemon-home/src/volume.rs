@@ -23,8 +23,8 @@ const WORLD_READ_WRITE: u32 = 0o006;
 const ROOT_USER_ID: u32 = 0;
 
 impl Home {
-    /// Removes the group permissions that the kubelet has added throughout the home directory. Does nothing
-    /// unless the directory is clearly a home directory on a Kubernetes volume.
+    /// Removes the group permissions that the kubelet has added throughout the data directory. Does nothing
+    /// unless the directory is clearly a data directory on a Kubernetes volume.
     ///
     /// # Errors
     ///
@@ -38,7 +38,7 @@ impl Home {
         restrict_tree(self.path()).map_err(|error| HomeError::io("set the modes in", self.path(), error))
     }
 
-    /// Returns whether the directory has been used as a home directory, or contains only files that a user
+    /// Returns whether the directory has been used as a data directory, or contains only files that a user
     /// provides for a new one. A mistaken `--home` must not change the modes of unrelated files.
     fn is_used_or_new(&self) -> bool {
         if [self.clusters(), self.backups(), self.sockets()].iter().all(|directory| directory.is_dir()) {

@@ -85,7 +85,7 @@ struct ListenerContext {
 impl Listener {
     /// Starts listening at the local socket `path`.
     ///
-    /// The caller must hold the lock on the daemon's home directory. A socket that already exists at `path`
+    /// The caller must hold the lock on the daemon's data directory. A socket that already exists at `path`
     /// was therefore left behind by a dead daemon, and is replaced.
     pub fn start(
         cluster: &str,

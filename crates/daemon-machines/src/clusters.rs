@@ -27,7 +27,7 @@ const TAG_LEN: usize = 25;
 pub enum Fate {
     /// The cluster still exists in etcd.
     Present,
-    /// A user has deleted the cluster, or moved it into a home directory.
+    /// A user has deleted the cluster, or moved it into a data directory.
     Deleted,
     /// A user has deleted the cluster, and created another cluster with the same name.
     Replaced,

@@ -15,12 +15,12 @@ use super::settings::ConnectError;
 /// The reasons why this machine can't use the state that it shares with other machines.
 #[derive(Debug, thiserror::Error)]
 pub enum MachinesError {
-    /// The home directory is already set up for a different etcd.
+    /// The data directory is already set up for a different etcd.
     #[error("the clusters of {} are at {etcd}: choose another --home, or omit --store", home.display())]
     OtherEtcd {
-        /// The path of the home directory.
+        /// The path of the data directory.
         home: PathBuf,
-        /// The address of the etcd that the home directory uses.
+        /// The address of the etcd that the data directory uses.
         etcd: String,
     },
     /// Another installation already uses this key prefix in etcd.
@@ -53,7 +53,7 @@ pub enum MachinesError {
         /// The error from opening the cluster.
         error: Box<ClusterError>,
     },
-    /// The records of an AWS API can't be moved from etcd into the home directory.
+    /// The records of an AWS API can't be moved from etcd into the data directory.
     #[error("the records of {name}: {error}")]
     Records {
         /// The API's name.
@@ -70,7 +70,7 @@ pub enum MachinesError {
     /// An invitation can't be decrypted, or the response to a join request can't be encrypted.
     #[error(transparent)]
     Sealing(strongroom_model::Error),
-    /// The home directory can't be used.
+    /// The data directory can't be used.
     #[error(transparent)]
     Home(#[from] HomeError),
     /// The daemon can't connect to etcd.
@@ -87,11 +87,11 @@ pub enum MachinesError {
     File(#[from] FileError),
 }
 
-/// The reasons why a home directory can't start or stop using etcd. The `strongroom` command reports the two
+/// The reasons why a data directory can't start or stop using etcd. The `strongroom` command reports the two
 /// variants with different error codes.
 #[derive(Debug, thiserror::Error)]
 pub enum SetupError {
-    /// The home directory can't be used.
+    /// The data directory can't be used.
     #[error(transparent)]
     Home(#[from] HomeError),
     /// etcd can't be used.

@@ -25,9 +25,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The reasons why a machine can't join an installation.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinError {
-    /// The home directory already belongs to an installation.
+    /// The data directory already belongs to an installation.
     #[error(
-        "{} has keys of its own, and a machine joins with a new home directory: choose one with --home",
+        "{} has keys of its own, and a machine joins with a new data directory: choose one with --home",
         .0.display()
     )]
     HasKeys(PathBuf),
@@ -37,8 +37,8 @@ pub enum JoinError {
         RESPONSE_TIMEOUT.as_secs()
     )]
     NoDaemon,
-    /// The response contains a path that would escape from the home directory.
-    #[error("the other machine has sent a file that doesn't belong in a home directory")]
+    /// The response contains a path that would escape from the data directory.
+    #[error("the other machine has sent a file that doesn't belong in a data directory")]
     ForeignFile,
     /// A request to etcd failed.
     #[error("etcd doesn't answer: {0}")]
@@ -55,7 +55,7 @@ pub enum JoinError {
     /// This machine can't connect to etcd.
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    /// The home directory can't be used.
+    /// The data directory can't be used.
     #[error(transparent)]
     Home(#[from] HomeError),
     /// A file from the response can't be written.
@@ -63,7 +63,7 @@ pub enum JoinError {
     File(#[from] FileError),
 }
 
-/// Joins the installation that issued `invitation`, and writes its keys into a new home directory. No daemon
+/// Joins the installation that issued `invitation`, and writes its keys into a new data directory. No daemon
 /// may be running in that directory.
 ///
 /// The invitation contains the inviting machine's settings for etcd. Each setting that `overrides` specifies
@@ -71,7 +71,7 @@ pub enum JoinError {
 ///
 /// # Errors
 ///
-/// After any [`JoinError`], the home directory hasn't received a root key.
+/// After any [`JoinError`], the data directory hasn't received a root key.
 pub fn join(
     home: &Home,
     source: &KeySource,
@@ -109,10 +109,10 @@ fn apply_overrides(settings: StoreSettings, overrides: StoreSettings) -> StoreSe
     }
 }
 
-/// Writes the received files into the home directory. Skips the root keys if they have an external source.
+/// Writes the received files into the data directory. Skips the root keys if they have an external source.
 fn write_files(home: &Home, source: &KeySource, received: &[v2::JoiningFile]) -> Result<(), JoinError> {
     // Go in reverse order, so that `root.key`, the first file in the list, is written last. Its presence
-    // marks the home directory as usable.
+    // marks the data directory as usable.
     for file in received.iter().rev() {
         let relative_path = Path::new(&file.path);
         if !relative_path.components().all(|component| matches!(component, Component::Normal(_))) {

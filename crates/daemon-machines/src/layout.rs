@@ -34,7 +34,7 @@ pub struct MachineLayout {
     pub host: String,
     /// The cluster name in each slot of the machine's `client.toml`.
     pub slots: BTreeMap<usize, String>,
-    /// The names of the clusters that are stored in the machine's home directory.
+    /// The names of the clusters that are stored in the machine's data directory.
     pub local_clusters: BTreeSet<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Stops using etcd. After the last cluster has moved into the home directory, the daemon's next start also
+//! Stops using etcd. After the last cluster has moved into the data directory, the daemon's next start also
 //! moves the records of the AWS APIs there, and deletes all of the daemon's data from etcd.
 
 use std::fs;
@@ -36,7 +36,7 @@ pub fn leave_if_requested(home: &Home, root_key: &SealingKey) -> Result<(), Setu
     Ok(())
 }
 
-/// Copies the APIs' records into the home directory, and then detaches the home directory from etcd.
+/// Copies the APIs' records into the data directory, and then detaches the data directory from etcd.
 fn move_to_home(home: &Home, stores: &SharedStores) -> Result<(), SetupError> {
     for api in AwsApi::ALL {
         copy_api_records(home, stores, api)
@@ -47,7 +47,7 @@ fn move_to_home(home: &Home, stores: &SharedStores) -> Result<(), SetupError> {
     let settings = home.store_settings();
     fs::remove_file(&settings).map_err(|error| HomeError::io("remove", &settings, error))?;
 
-    // Only log a failure, because the home directory no longer depends on the data in etcd.
+    // Only log a failure, because the data directory no longer depends on the data in etcd.
     if let Err(error) = stores.delete_all_data() {
         tracing::warn!("the rest of this installation can't be deleted from etcd: {error}");
     }

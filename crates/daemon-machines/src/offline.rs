@@ -1,4 +1,4 @@
-//! Changes how a home directory uses etcd, while no daemon runs. The `strongroom` command calls these
+//! Changes how a data directory uses etcd, while no daemon runs. The `strongroom` command calls these
 //! functions.
 //!
 //! For each cluster in etcd, a local *commit marker* identifies the last change that this machine has
@@ -15,11 +15,11 @@ use strongroom_store::etcd::{AcknowledgedFile, CheckpointMarker};
 
 use super::{MachinesError, SetupError, SharedStores};
 
-/// Sets up a home directory to store new clusters in etcd. No daemon may be running in that directory.
+/// Sets up a data directory to store new clusters in etcd. No daemon may be running in that directory.
 ///
 /// # Errors
 ///
-/// [`SetupError::Etcd`] if etcd can't be used. The home directory's settings are unchanged in that case.
+/// [`SetupError::Etcd`] if etcd can't be used. The data directory's settings are unchanged in that case.
 pub fn use_etcd(home: &Home, source: &KeySource, settings: &StoreSettings) -> Result<(), SetupError> {
     let _lock = home.acquire_lock()?;
     let keys = KeyRing::open(home, source)?;
@@ -29,11 +29,11 @@ pub fn use_etcd(home: &Home, source: &KeySource, settings: &StoreSettings) -> Re
 
 /// Makes the daemon's next start accept etcd's current state, even if it's older than what this machine has
 /// acknowledged. This applies to `clusters`, to the APIs' records, and to the list of backups. No daemon may
-/// be running in the home directory.
+/// be running in the data directory.
 ///
 /// # Errors
 ///
-/// Fails if the home directory can't be written, or if this machine has no commit marker for one of
+/// Fails if the data directory can't be written, or if this machine has no commit marker for one of
 /// `clusters`.
 pub fn accept_older(home: &Home, clusters: &[String]) -> Result<(), SetupError> {
     let _lock = home.acquire_lock()?;
@@ -78,7 +78,7 @@ pub fn acknowledged_clusters(home: &Home) -> Vec<String> {
     clusters_with_marker(home, ".witness")
 }
 
-/// Returns the sorted names of the clusters that have a marker file. In the home directory, such a file is
+/// Returns the sorted names of the clusters that have a marker file. In the data directory, such a file is
 /// `etcd/NAME` followed by `suffix`.
 fn clusters_with_marker(home: &Home, suffix: &str) -> Vec<String> {
     let Ok(entries) = fs::read_dir(home.shared()) else { return Vec::new() };

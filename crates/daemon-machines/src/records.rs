@@ -21,7 +21,7 @@ pub const BACKUPS: &str = "backups";
 /// local file that identifies the last change that this machine has acknowledged. For a store in etcd,
 /// [`AcknowledgedFile`] reads and writes it.
 const ETCD_MARKER_EXTENSION: &str = "records";
-/// The extension of the commit marker that [`SledStore`] keeps next to a store in the home directory. That
+/// The extension of the commit marker that [`SledStore`] keeps next to a store in the data directory. That
 /// marker is removed with its store, once the records have moved to etcd.
 const LOCAL_MARKER_EXTENSION: &str = "witness";
 
@@ -76,7 +76,7 @@ impl SharedStores {
         }
     }
 
-    /// Opens the store of an AWS API in etcd. If the API also has a store in the home directory, moves its
+    /// Opens the store of an AWS API in etcd. If the API also has a store in the data directory, moves its
     /// records to etcd.
     pub fn adopt_records(&self, api: AwsApi) -> Result<Arc<dyn Store>, AdoptError> {
         let shared = self.records(api.name()).map_err(|error| SetupError::Etcd(error.into()))?;
@@ -146,7 +146,7 @@ pub(super) fn copy_missing(source: &dyn Store, target: &dyn Store) -> Result<usi
     Ok(count)
 }
 
-/// Removes a store and its commit marker from the home directory. After a crash, calling this again finishes
+/// Removes a store and its commit marker from the data directory. After a crash, calling this again finishes
 /// the removal.
 fn remove_local_store(path: &Path) -> io::Result<()> {
     // Rename the store first. If a crash left it in place without its commit marker, it couldn't be opened.

@@ -10,8 +10,8 @@ use strongroom_store::etcd::{EtcdRecord, Operation, Transaction};
 use super::stores::{ABSENT, keys, unconditional};
 use super::{MachinesError, SharedStores, settings};
 
-/// Reads the published key ring from the etcd that a home directory uses. This needs no root key. Returns
-/// `None` if the home directory doesn't use etcd, if no ring is published, or after any error.
+/// Reads the published key ring from the etcd that a data directory uses. This needs no root key. Returns
+/// `None` if the data directory doesn't use etcd, if no ring is published, or after any error.
 pub fn published_keys(home: &Home) -> Option<Vec<u8>> {
     let (settings, _) = settings::load(home).ok()??;
     let key = keys::build(&settings::key_prefix(&settings).ok()?, keys::KEY_RING, &[]);

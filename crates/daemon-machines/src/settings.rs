@@ -1,4 +1,4 @@
-//! Reads and writes `store.json`, the file with a home directory's settings for etcd. Also connects to etcd
+//! Reads and writes `store.json`, the file with a data directory's settings for etcd. Also connects to etcd
 //! with those settings.
 
 use std::fs;
@@ -54,7 +54,7 @@ enum SettingsError {
     DaemonId(String),
 }
 
-/// Reads a home directory's settings for etcd, and its daemon's ID. Returns `None` if the home directory
+/// Reads a data directory's settings for etcd, and its daemon's ID. Returns `None` if the data directory
 /// doesn't use etcd.
 pub(super) fn load(home: &Home) -> Result<Option<(StoreSettings, DaemonId)>, HomeError> {
     let path = home.store_settings();
@@ -77,7 +77,7 @@ fn parse_daemon_id(text: &str) -> Option<DaemonId> {
     Some(DaemonId(strongroom_model::parse_hex(text)?.try_into().ok()?))
 }
 
-/// Writes a home directory's settings for etcd, and returns its daemon's ID. Keeps the ID in an existing
+/// Writes a data directory's settings for etcd, and returns its daemon's ID. Keeps the ID in an existing
 /// file, and generates a new ID otherwise.
 pub(super) fn save(settings: &StoreSettings, home: &Home) -> Result<DaemonId, HomeError> {
     let id = match load(home)? {

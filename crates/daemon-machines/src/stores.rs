@@ -116,14 +116,14 @@ pub struct Messages {
 }
 
 impl SharedStores {
-    /// Connects to etcd with a home directory's settings. Returns `None` if the home directory doesn't use
+    /// Connects to etcd with a data directory's settings. Returns `None` if the data directory doesn't use
     /// etcd.
     pub fn open(home: &Home, root_key: &SealingKey) -> Result<Option<Self>, SetupError> {
         let Some((settings, daemon)) = settings::load(home)? else { return Ok(None) };
         Ok(Some(Self::connect(home, root_key, settings, daemon)?))
     }
 
-    /// Connects to etcd with new settings, and saves them in the home directory. Fails if the home directory
+    /// Connects to etcd with new settings, and saves them in the data directory. Fails if the data directory
     /// already has different settings.
     pub fn set_up(
         home: &Home,
@@ -299,7 +299,7 @@ impl SharedStores {
         self.client.unix_time()
     }
 
-    /// Identifies this machine and this home directory, by the machine's ID and the inode of the lock file.
+    /// Identifies this machine and this data directory, by the machine's ID and the inode of the lock file.
     /// The daemon holds that lock, so no other running daemon has the same identity.
     fn home_identity(&self) -> Vec<u8> {
         let machine_id = fs::read_to_string("/etc/machine-id").unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Runs the daemon for the home directory in its argument. The tests send signals to this program.
+//! Runs the daemon for the data directory in its argument. The tests send signals to this program.
 
 use std::process::ExitCode;
 

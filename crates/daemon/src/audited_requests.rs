@@ -50,7 +50,7 @@ impl AuditedRequest {
             R::StopConsole => Self::without_own_record(None, "stop the console"),
             R::UseEtcd(_) => Self::without_own_record(None, "put new clusters into etcd"),
             R::MoveStore { cluster, to_etcd: true } => Self::without_own_record(Some(cluster), "move the cluster to etcd"),
-            R::MoveStore { cluster, .. } => Self::without_own_record(Some(cluster), "move the cluster into the home directory"),
+            R::MoveStore { cluster, .. } => Self::without_own_record(Some(cluster), "move the cluster into the data directory"),
             R::SeedKms(_) => Self::without_own_record(None, "create the KMS keys of a seed file"),
             R::Invite => Self::without_own_record(None, "invite a machine"),
             R::DeleteUnserved { cluster } => Self::without_own_record(None, format!("delete the unserved cluster {cluster}")),

@@ -20,7 +20,7 @@ use crate::monitoring::{MetricsConfig, MonitorError};
 #[derive(Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Config {
-    /// The home directory, unless the command line names one.
+    /// The data directory, unless the command line names one.
     pub(crate) home: Option<PathBuf>,
     /// The log filter, such as `debug` or `strongroom_node=trace,warn`. The variable `STRONGROOM_LOG`
     /// overrides it.
@@ -28,7 +28,7 @@ pub(crate) struct Config {
     /// The schedule and the retention of backups.
     #[serde(default)]
     pub(crate) backups: BackupPolicy,
-    /// The command that prints the root keys, if they aren't stored in the home directory.
+    /// The command that prints the root keys, if they aren't stored in the data directory.
     pub(crate) root_keys: Option<KeyCommand>,
     /// The retention of audit logs.
     #[serde(default)]

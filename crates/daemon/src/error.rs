@@ -19,7 +19,7 @@ pub enum ServeError {
         /// The error, with its position in the file if that is known.
         problem: ConfigError,
     },
-    /// The home directory can't be used.
+    /// The data directory can't be used.
     #[error(transparent)]
     Home(#[from] HomeError),
     /// The clusters can't be opened.

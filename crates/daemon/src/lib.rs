@@ -1,4 +1,4 @@
-//! The daemon, which serves the clusters of a home directory.
+//! The daemon, which serves the clusters of a data directory.
 //!
 //! [`serve`] implements `strongroom serve`. [`TokenService`] serves a single token in SoftHSM mode, in which
 //! Strongroom is a drop-in replacement for SoftHSM. Both assemble the following layers, each of which depends
@@ -7,7 +7,7 @@
 //! - `token`: the storage of a token in SoftHSM mode
 //! - `aws` and `monitoring`: the AWS APIs, the console and the metrics
 //! - `recovery`: backups, restores, repairs and the rotation of root keys
-//! - `manager`: all clusters of a home directory
+//! - `manager`: all clusters of a data directory
 //! - `cluster`: one cluster, with its nodes and their addresses
 //!
 //! `docs/ARCHITECTURE.md` shows how these layers relate to the other crates.

@@ -45,7 +45,7 @@ enum FilterError {
     Invalid(ParseError),
 }
 
-/// Starts logging to standard error or, with `to_file`, to `daemon.log` in the home directory. Returns the
+/// Starts logging to standard error or, with `to_file`, to `daemon.log` in the data directory. Returns the
 /// log file if there is one. If the process already has a logger, that logger stays in place.
 pub(crate) fn start(
     home: &Home,

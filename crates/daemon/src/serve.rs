@@ -39,7 +39,7 @@ const INVENTORY_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// How often events that no request has caused, such as a clock jump, are added to the console's timelines.
 const TIMELINE_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the daemon checks that its home directory still exists.
+/// How often the daemon checks that its data directory still exists.
 const HOME_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the daemon polls etcd for the changes and requests of other machines.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
@@ -53,25 +53,25 @@ const UPKEEP_INTERVAL: Duration = Duration::from_secs(3600);
 /// The options of `strongroom serve`.
 #[derive(Clone, Debug, Default)]
 pub struct ServeOptions {
-    /// The home directory. The default is the one in the configuration, or else [`default_home`].
+    /// The data directory. The default is the one in the configuration, or else [`default_home`].
     pub home: Option<PathBuf>,
-    /// The configuration file. By default `config.toml` in the home directory, if it exists.
+    /// The configuration file. By default `config.toml` in the data directory, if it exists.
     pub config: Option<PathBuf>,
-    /// Whether to log to `daemon.log` in the home directory instead of standard error.
+    /// Whether to log to `daemon.log` in the data directory instead of standard error.
     pub log_to_file: bool,
     /// `Some` serves the AWS APIs even if the configuration doesn't enable them. An inner address overrides
     /// the configured one.
     pub aws: Option<Option<SocketAddr>>,
     /// Credentials that the AWS APIs accept in addition to the configured ones.
     pub aws_credential: Option<Credential>,
-    /// Whether to stop, and delete the home directory, when standard input is closed. Each line of input is
+    /// Whether to stop, and delete the data directory, when standard input is closed. Each line of input is
     /// the ID of a process to kill at that point.
     pub is_temporary: bool,
     /// Whether to hash passwords at the lowest cost even if the configuration doesn't say so.
     pub insecure_fast_password_hashes: bool,
 }
 
-/// Serves a home directory until the process receives `SIGTERM` or `SIGINT`, or a shutdown request on its
+/// Serves a data directory until the process receives `SIGTERM` or `SIGINT`, or a shutdown request on its
 /// control socket.
 ///
 /// `SIGHUP` reopens the log file, so that the log can be rotated. Without a log file, `SIGHUP` stops the
@@ -147,7 +147,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     Ok(())
 }
 
-/// Returns where a daemon of this home directory gets its root keys, for commands that work without a daemon.
+/// Returns where a daemon of this data directory gets its root keys, for commands that work without a daemon.
 ///
 /// # Errors
 ///
@@ -157,7 +157,7 @@ pub fn key_source(home: &Home) -> Result<KeySource, ServeError> {
     Ok(KeySource::choose(config.root_keys))
 }
 
-/// Prepares the home directory, and reads the configuration from the given file or else from that directory.
+/// Prepares the data directory, and reads the configuration from the given file or else from that directory.
 fn configure(options: &ServeOptions) -> Result<(Home, Config), ServeError> {
     if let Some(file) = &options.config {
         let mut config = Config::read(file)?;
@@ -168,19 +168,19 @@ fn configure(options: &ServeOptions) -> Result<(Home, Config), ServeError> {
 
     let home = Home::new(options.home.clone().unwrap_or_else(default_home));
     // Preparing checks the directory's owner. That check must come first, because root must not even read the
-    // configuration in another user's home directory.
+    // configuration in another user's data directory.
     home.prepare()?;
     let config = read_home_config(&home)?;
     Ok((home, config))
 }
 
-/// Reads the home directory's `config.toml`, or returns the defaults if the file doesn't exist.
+/// Reads the data directory's `config.toml`, or returns the defaults if the file doesn't exist.
 fn read_home_config(home: &Home) -> Result<Config, ServeError> {
     let file = home.config();
     if file.exists() { Config::read(&file) } else { Ok(Config::default()) }
 }
 
-/// Opens the clusters of the home directory. Takes the settings that only the manager needs out of `config`.
+/// Opens the clusters of the data directory. Takes the settings that only the manager needs out of `config`.
 fn start_manager(
     home: &Home,
     options: &ServeOptions,
@@ -280,8 +280,8 @@ fn watch_signals(stop: Sender<()>, log: Option<LogFile>) -> io::Result<()> {
     })
 }
 
-/// Starts a thread that stops the daemon when its home directory is deleted. Without that directory, no
-/// change would be durable, and the daemon would write into the home directory of a later daemon.
+/// Starts a thread that stops the daemon when its data directory is deleted. Without that directory, no
+/// change would be durable, and the daemon would write into the data directory of a later daemon.
 fn watch_home(manager: &Arc<ClusterManager>, stop: Sender<()>) -> io::Result<()> {
     let manager = Arc::clone(manager);
     thread::Builder::new().name("home".to_owned()).spawn(move || {
@@ -290,7 +290,7 @@ fn watch_home(manager: &Arc<ClusterManager>, stop: Sender<()>) -> io::Result<()>
             thread::sleep(HOME_CHECK_INTERVAL);
         }
 
-        tracing::error!("the home directory was deleted, so the daemon stops");
+        tracing::error!("the data directory was deleted, so the daemon stops");
         let _ = stop.send(());
     })?;
     Ok(())

@@ -9,7 +9,7 @@ use crate::monitoring::token_metrics::Exporter;
 use crate::requests::RequestHandler;
 
 /// A handler that passes on only the allowed requests. The effects of the others would be lost with the
-/// daemon's temporary home directory, or would encrypt the token under that directory's root key.
+/// daemon's temporary data directory, or would encrypt the token under that directory's root key.
 pub(crate) struct TokenControl {
     pub(crate) handler: RequestHandler,
     pub(crate) exporter: Arc<Exporter>,

@@ -1,6 +1,6 @@
 //! Serves one token in SoftHSM mode, in which Strongroom is a drop-in replacement for SoftHSM. The token is a
 //! cluster whose users and objects are stored in the token's directory. Everything else is in a temporary
-//! home directory.
+//! data directory.
 
 use std::fs::File;
 use std::path::Path;
@@ -122,7 +122,7 @@ impl TokenService {
         self.host.storage.is_current(directory)
     }
 
-    /// Does the periodic work, and returns the token's state. Returns `None` if the home directory was
+    /// Does the periodic work, and returns the token's state. Returns `None` if the data directory was
     /// deleted.
     pub fn poll(&self) -> Option<TokenState> {
         self.manager.end_idle_recording();

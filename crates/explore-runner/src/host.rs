@@ -18,7 +18,7 @@ pub trait Host: Sync {
     /// Returns the arguments that make the current executable run [`crate::supervisor::serve`].
     fn supervisor_arguments(&self) -> &[&str];
 
-    /// Prepares a new home directory for its first daemon.
+    /// Prepares a new data directory for its first daemon.
     fn prepare_home(&self, home: &Home) -> Result<(), RunnerError>;
 
     /// Creates the cluster in a daemon that has just started, and returns the variables for `--setup`. Files
@@ -34,7 +34,7 @@ pub trait Host: Sync {
     fn open_cluster(&self, home: &Home, directory: &Path, status: Status)
     -> Result<Environment, RunnerError>;
 
-    /// Stops a daemon so that its home directory can be copied.
+    /// Stops a daemon so that its data directory can be copied.
     fn stop_daemon(&self, home: &Home) -> Result<(), RunnerError>;
 
     /// Returns a string that changes whenever the cluster's options do. An unfinished exploration is only
@@ -61,6 +61,6 @@ pub trait Host: Sync {
 pub struct TokenDaemon {
     /// The token's directory.
     pub directory: PathBuf,
-    /// The daemon's home directory. `None` if the daemon isn't running.
+    /// The daemon's data directory. `None` if the daemon isn't running.
     pub home: Option<Home>,
 }

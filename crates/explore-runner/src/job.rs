@@ -1,7 +1,7 @@
 //! A *job* is a worker that performs one run at a time.
 //!
 //! Each job has a *supervisor*, a helper process that starts the programs. It also has a temporary directory,
-//! which contains the home directory of the run's daemon and a copy of the user's working directory.
+//! which contains the data directory of the run's daemon and a copy of the user's working directory.
 
 use std::env;
 use std::ffi::OsString;

@@ -51,7 +51,7 @@ pub(crate) fn has_shared_token(context: &Context, job: &Job) -> bool {
         .any(|path| !path.starts_with(&job.directory))
 }
 
-/// Returns the home directory and the fault plan of each token daemon that is still running. A daemon keeps
+/// Returns the data directory and the fault plan of each token daemon that is still running. A daemon keeps
 /// running while a server uses its token.
 pub(crate) fn fault_plans(context: &Context, job: &Job) -> impl Iterator<Item = (Home, FaultPlanStatus)> {
     let homes = context.host.token_daemons(&job.environment).into_iter().filter_map(|daemon| daemon.home);

@@ -6,7 +6,7 @@
 //! - The *record format* is the encoding of one record. New records are written in format 2 ([`v2`]), which
 //!   is CBOR with a number for every field. Format 1 (`v1`) is only read. Each record starts with its format
 //!   number, so one store can mix both formats.
-//! - The *home format* ([`HOME`]) is the version of a daemon's home directory as a whole, and of its backups.
+//! - The *home format* ([`HOME`]) is the version of a daemon's data directory as a whole, and of its backups.
 //!
 //! `docs/internals/storage.md` explains how to add a field.
 

@@ -1,7 +1,7 @@
 //! The metadata of backups, which the daemon, the `strongroom` command and the CloudHSM API share.
 //!
 //! A backup contains either one cluster or a whole *installation*: all clusters, AWS APIs and files of a
-//! daemon's home directory. The data itself is in a separate file, the backup's *archive*.
+//! daemon's data directory. The data itself is in a separate file, the backup's *archive*.
 
 use std::collections::BTreeMap;
 use std::fmt;

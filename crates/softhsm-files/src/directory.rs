@@ -1,4 +1,4 @@
-//! The directory that holds one token. `docs/internals/softhsm-mode.md` lists its files.
+//! The directory that holds one token. `docs/reference/softhsm-mode.md` lists its files.
 //!
 //! There are two kinds of tokens. If Strongroom created the token, its objects are in Strongroom's own
 //! database, the *store*. If SoftHSM wrote the token, Strongroom never modifies SoftHSM's files, and records
@@ -137,7 +137,7 @@ impl TokenDirectory {
         os_files::is_writable(data_file.as_deref().unwrap_or(&self.0))
     }
 
-    /// Returns the home directory (the directory with the sockets) of the daemon that serves the token to
+    /// Returns the data directory (the directory with the sockets) of the daemon that serves the token to
     /// this process.
     ///
     /// The name depends on the inode of the token's directory, so a copied token gets a new daemon, and a

@@ -1,6 +1,6 @@
-//! Chooses and recognizes the home directories of the daemons that serve tokens in SoftHSM mode.
+//! Chooses and recognizes the data directories of the daemons that serve tokens in SoftHSM mode.
 //!
-//! In that mode, each token gets a daemon on demand. The daemon keeps its sockets in a temporary *home
+//! In that mode, each token gets a daemon on demand. The daemon keeps its sockets in a temporary *data
 //! directory*, whose path every client of the token must be able to compute.
 //!
 //! The name is `strongroom-token-DEVICE-INODE-SLOT`, from the identity of the token's directory and the
@@ -13,7 +13,7 @@ use strongroom_os::files::{self, Identity, User};
 use strongroom_os::socket::Stream;
 use strongroom_wire::token_gate::SOCKET;
 
-/// The directory that contains the home directories. `TMPDIR` is ignored, because all processes that use a
+/// The directory that contains the data directories. `TMPDIR` is ignored, because all processes that use a
 /// token must arrive at the same path.
 pub const BASE_DIRECTORY: &str = "/tmp";
 /// The directory that is used if [`BASE_DIRECTORY`] is full or read-only. `/tmp` is often on the same disk as
@@ -22,13 +22,13 @@ pub const FALLBACK_BASE_DIRECTORY: &str = strongroom_os::places::SHARED_MEMORY;
 /// The free disk space that a daemon needs to start, in bytes.
 const MIN_FREE_SPACE: u64 = 1024 * 1024;
 const NAME_PREFIX: &str = "strongroom-token-";
-/// The text before the user ID in the name of a home directory whose daemon serves a single user.
+/// The text before the user ID in the name of a data directory whose daemon serves a single user.
 const USER_SEPARATOR: &str = "-r";
-/// The number of alternative names for a home directory. Several are needed because another user's leftover
+/// The number of alternative names for a data directory. Several are needed because another user's leftover
 /// directory blocks its name.
 const MAX_NAMES: usize = 4;
 
-/// Returns the preferred home directory for the daemon of a token. If `sole_user` is set, the daemon serves
+/// Returns the preferred data directory for the daemon of a token. If `sole_user` is set, the daemon serves
 /// only that user.
 pub(crate) fn preferred_path(token_directory: Identity, slot: u64, sole_user: Option<User>) -> PathBuf {
     let Identity { device, inode } = token_directory;
@@ -36,8 +36,8 @@ pub(crate) fn preferred_path(token_directory: Identity, slot: u64, sole_user: Op
     Path::new(BASE_DIRECTORY).join(format!("{NAME_PREFIX}{device:x}-{inode:x}-{slot:x}{user}"))
 }
 
-/// Returns the home directory of a token's running daemon. If no daemon runs, returns the first path that the
-/// current user can use. `home` can be any of the alternative paths of the home directory.
+/// Returns the data directory of a token's running daemon. If no daemon runs, returns the first path that the
+/// current user can use. `home` can be any of the alternative paths of the data directory.
 pub fn choose(home: &Path) -> PathBuf {
     let candidates = alternative_paths(home);
     let first_usable = candidates
@@ -57,12 +57,12 @@ pub fn choose(home: &Path) -> PathBuf {
     running.unwrap_or(first_usable).clone()
 }
 
-/// Returns whether a process accepts connections on the socket in a home directory.
+/// Returns whether a process accepts connections on the socket in a data directory.
 pub fn has_daemon(home: &Path) -> bool {
     home.is_dir() && Stream::connect(&home.join(SOCKET)).is_ok()
 }
 
-/// Extracts the token's slot ID from the path of a home directory. Returns `None` for any other path.
+/// Extracts the token's slot ID from the path of a data directory. Returns `None` for any other path.
 pub fn slot_of(home: &Path) -> Option<u64> {
     let name =
         home.strip_prefix(BASE_DIRECTORY).or_else(|_| home.strip_prefix(FALLBACK_BASE_DIRECTORY)).ok()?;
@@ -75,12 +75,12 @@ pub fn slot_of(home: &Path) -> Option<u64> {
     Some(slot)
 }
 
-/// Returns whether a path has the form of a token's home directory.
+/// Returns whether a path has the form of a token's data directory.
 pub fn is_home(path: &Path) -> bool {
     slot_of(path).is_some()
 }
 
-/// Returns all paths that a home directory can have, in order of preference.
+/// Returns all paths that a data directory can have, in order of preference.
 fn alternative_paths(home: &Path) -> Vec<PathBuf> {
     let mut paths = Vec::new();
     for directory in [BASE_DIRECTORY, FALLBACK_BASE_DIRECTORY] {

@@ -245,7 +245,7 @@ fn configuration(dir: &Path) -> sled::Config {
         .use_compression(false)
 }
 
-/// Returns the configuration for a temporary home directory, which need not survive a power failure. sled
+/// Returns the configuration for a temporary data directory, which need not survive a power failure. sled
 /// then writes each commit to its file, but doesn't flush it. sled still flushes when it opens a file that
 /// contains commits, and when it truncates the file.
 ///

@@ -126,7 +126,7 @@ pub(crate) fn file_len(path: &Path) -> Result<u64, StoreError> {
 /// Flushes a file and evicts it from the page cache, so that the next read returns what is really on disk.
 /// Without the eviction, a restart after a failed flush would read cached pages that were never written.
 pub(crate) fn sync_and_evict(path: &Path) -> Result<(), StoreError> {
-    // A temporary home directory is never flushed, so it has no failed flush to recover from.
+    // A temporary data directory is never flushed, so it has no failed flush to recover from.
     if !files::is_flushed(path) {
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! The store in the home directory, built on the embedded database sled 0.34.
+//! The store in the data directory, built on the embedded database sled 0.34.
 //!
 //! An acknowledged commit must survive a power failure, and lost data must be noticed. Both guarantees come
 //! from this module, not from the database's own flush. The module calls `fsync` on the data file, and

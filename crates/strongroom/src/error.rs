@@ -51,15 +51,15 @@ error_codes! {
     TokenFile = "SR-TOKEN-FILE",
     /// A configuration file is missing or invalid.
     Config = "SR-CONFIG",
-    /// The home directory can't be used.
+    /// The data directory can't be used.
     Home = "SR-HOME",
     /// `secrets.json` can't be used.
     Secrets = "SR-SECRETS",
     /// The PKCS#11 module isn't installed where the command looks for it.
     Module = "SR-MODULE",
-    /// No daemon is running for the home directory.
+    /// No daemon is running for the data directory.
     NoDaemon = "SR-NO-DAEMON",
-    /// A daemon is already running for the home directory.
+    /// A daemon is already running for the data directory.
     DaemonRuns = "SR-DAEMON-RUNS",
     /// The daemon failed to start, respond or stop.
     Daemon = "SR-DAEMON",

@@ -39,7 +39,7 @@ fn up_twice_changes_nothing_and_prints_the_same() {
 
 #[test]
 fn the_home_shows_others_only_the_way_to_the_sockets() {
-    // Without a configuration to write, the testkit leaves it to `up` to create the home directory.
+    // Without a configuration to write, the testkit leaves it to `up` to create the data directory.
     let cluster = Cluster::builder().secure_password_hashes().start();
     let home = cluster.home();
     for (path, wanted) in [

@@ -1,4 +1,4 @@
-//! Starts a cluster, prints its daemon's process ID and its home directory, and keeps the cluster running
+//! Starts a cluster, prints its daemon's process ID and its data directory, and keeps the cluster running
 //! until standard input is closed.
 
 use std::io::{Read, Write, stdin, stdout};

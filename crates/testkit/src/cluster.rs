@@ -19,12 +19,12 @@ use crate::process::{Finished, run_any};
 pub use builder::Builder;
 use guard::Guard;
 
-/// The name of the home directory inside a cluster's temporary directory. It's short because the path of a
+/// The name of the data directory inside a cluster's temporary directory. It's short because the path of a
 /// Unix socket is limited to 107 bytes.
 const HOME_NAME: &str = "h";
 
 /// The environment variables that are removed for a test. If a test inherited them, the daemon or a client
-/// could use another home directory, user or log.
+/// could use another data directory, user or log.
 pub(crate) const CLEARED_VARIABLES: [&str; 10] = [
     "STRONGROOM_HOME",
     "STRONGROOM_CONFIG",
@@ -38,7 +38,7 @@ pub(crate) const CLEARED_VARIABLES: [&str; 10] = [
     "STRONGROOM_LOG_FILE",
 ];
 
-/// A cluster with its own daemon and home directory. Dropping it stops the daemon and deletes the directory.
+/// A cluster with its own daemon and data directory. Dropping it stops the daemon and deletes the directory.
 #[derive(Debug)]
 pub struct Cluster {
     /// Cleans up if the test process dies. Declared before `directory`, so that the guard is dropped first.
@@ -109,7 +109,7 @@ impl Cluster {
         Self::builder().uninitialized().start()
     }
 
-    /// Returns the daemon's home directory.
+    /// Returns the daemon's data directory.
     pub fn home(&self) -> PathBuf {
         self.directory.path().join(HOME_NAME)
     }
@@ -236,7 +236,7 @@ impl Cluster {
         command
     }
 
-    /// Returns a `strongroom` command for the cluster's home directory, to which the test can add arguments.
+    /// Returns a `strongroom` command for the cluster's data directory, to which the test can add arguments.
     pub fn strongroom(&self, subcommand: &[&str]) -> Command {
         let mut command = self.command(strongroom());
         command.env_remove("STRONGROOM_CONFIG").args(subcommand).arg("--home").arg(self.home());

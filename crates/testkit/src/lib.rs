@@ -8,7 +8,7 @@
 //!     "--login", "--pin", cluster.pin(), "--list-objects",
 //! ]));
 //! assert!(listed.stdout().is_empty());
-//! // Dropping `cluster` stops the daemon and deletes its home directory, even after a panic.
+//! // Dropping `cluster` stops the daemon and deletes its data directory, even after a panic.
 //! ```
 //!
 //! Tests in Strongroom's own workspace use the binaries of the Cargo profile that the tests were built with.

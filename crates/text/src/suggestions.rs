@@ -1,6 +1,6 @@
 //! Adds the options `--home` and `--cluster` to the `strongroom` commands that messages suggest.
 //!
-//! `--home` selects a daemon by its home directory, and `--cluster` selects one of that daemon's clusters.
+//! `--home` selects a daemon by its data directory, and `--cluster` selects one of that daemon's clusters.
 //! Without those options, a suggested command could act on a different cluster than the one that the message
 //! is about.
 
@@ -15,17 +15,17 @@ const COMMAND_PREFIX: &str = "strongroom ";
 /// The subcommands that act on one cluster, which is the first cluster unless `--cluster` names another.
 const CLUSTER_COMMANDS: [&str; 10] =
     ["audit", "cluster", "crypto", "fault", "interactive", "key", "node", "quorum", "trace", "user"];
-/// The subcommands that act on a whole home directory. `invite` and `join` aren't listed, because messages
-/// suggest running them on another machine, whose home directory is unknown.
+/// The subcommands that act on a whole data directory. `invite` and `join` aren't listed, because messages
+/// suggest running them on another machine, whose data directory is unknown.
 const HOME_COMMANDS: [&str; 10] =
     ["backup", "clock", "console", "down", "import", "root-keys", "serve", "status", "store", "up"];
 /// The exceptions among the [`CLUSTER_COMMANDS`], which act only on a file and need neither option.
 const FILE_COMMANDS: [&str; 2] = ["quorum token-sign sign", "trace summary"];
 
-/// The home directory and the cluster that a message is about, and that its suggested commands must act on.
+/// The data directory and the cluster that a message is about, and that its suggested commands must act on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommandTarget {
-    /// The home directory, or `None` for the default home directory.
+    /// The data directory, or `None` for the default data directory.
     pub home: Option<PathBuf>,
     /// Whether the variable `STRONGROOM_HOME` already selects `home`, which makes `--home` unnecessary.
     pub is_home_in_environment: bool,
@@ -39,7 +39,7 @@ impl CommandTarget {
         Self { home: Some(home.to_owned()), ..Self::default() }
     }
 
-    /// Returns a target that selects the cluster `name`, and leaves the home directory unspecified.
+    /// Returns a target that selects the cluster `name`, and leaves the data directory unspecified.
     pub fn of_cluster(name: &str) -> Self {
         Self { cluster: Some(name.to_owned()), ..Self::default() }
     }
@@ -58,7 +58,7 @@ impl CommandTarget {
         }
 
         // A deletion always gets `--home`. The user may have set `STRONGROOM_HOME` for a single command only,
-        // and the suggested deletion would then hit a cluster in another home directory.
+        // and the suggested deletion would then hit a cluster in another data directory.
         let needs_home = !self.is_home_in_environment || arguments.starts_with("cluster delete");
         if let Some(home) = &self.home
             && needs_home

@@ -20,7 +20,7 @@ use strongroom_model::{Blob, Role, wipe};
 
 use crate::{Frames, Stream, decode, encode};
 
-/// The path of the handshake's socket, relative to the daemon's home directory.
+/// The path of the handshake's socket, relative to the daemon's data directory.
 pub const SOCKET: &str = "s/gate.sock";
 /// The name of the token's cluster.
 pub const CLUSTER: &str = "token";
@@ -30,7 +30,7 @@ pub const NODES: u16 = 2;
 pub const READY: &str = "ready";
 /// The environment variable that contains [`Run::directory`].
 pub const RUN_VARIABLE: &str = "STRONGROOM_SOFTHSM_RUN";
-/// The prefix of the name of [`Run::directory`], which is a subdirectory of the run's home directory.
+/// The prefix of the name of [`Run::directory`], which is a subdirectory of the run's data directory.
 pub const RUN_DIRECTORY_PREFIX: &str = "softhsm-";
 /// The environment variable that contains [`Run::exploration`].
 pub const EXPLORE_VARIABLE: &str = "STRONGROOM_EXPLORE";

@@ -156,7 +156,7 @@ func (c *Cluster) logFailedCalls() {
 	}
 }
 
-// copyModule copies the module into a cluster's home directory. A process loads a file only once, so each
+// copyModule copies the module into a cluster's data directory. A process loads a file only once, so each
 // cluster needs its own. Under this name, the module reads the client.toml beside it.
 func copyModule(module, home string) (string, error) {
 	path := filepath.Join(home, "strongroom-bound"+filepath.Ext(module))

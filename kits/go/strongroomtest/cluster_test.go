@@ -200,7 +200,7 @@ func TestKilledProcessLeavesNoCluster(t *testing.T) {
 	_ = child.Wait()
 	check(t, err)
 
-	// The daemon deletes its home directory when it ends.
+	// The daemon deletes its data directory when it ends.
 	for deadline := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 		if _, err := os.Stat(filepath.Dir(module)); os.IsNotExist(err) {
 			return

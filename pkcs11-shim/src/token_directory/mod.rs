@@ -1,5 +1,5 @@
 //! SoftHSM mode: after `strongroom softhsm on`, the module replaces SoftHSM's library, and its slots come
-//! from SoftHSM's token directory. `docs/internals/softhsm-mode.md` explains the whole mode.
+//! from SoftHSM's token directory. `docs/reference/softhsm-mode.md` explains the whole mode.
 //!
 //! Each token has its own subdirectory, and its own daemon that starts on demand. As in SoftHSM, the last
 //! slot is a *spare slot*, in which `C_InitToken` creates the next token.

@@ -1,4 +1,4 @@
-//! One member of etcd and several home directories, all on this machine.
+//! One member of etcd and several data directories, all on this machine.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use strongroom_tests::etcd::Member;
 use strongroom_tests::installation::{CRYPTO_USER, PATIENCE};
 use strongroom_tests::program;
 
-/// An etcd, and home directories beside it.
+/// An etcd, and data directories beside it.
 pub(super) struct Place {
     folder: PathBuf,
     pub(super) etcd: Member,
@@ -68,7 +68,7 @@ impl Place {
     }
 }
 
-/// The home directory in which most tests create their cluster.
+/// The data directory in which most tests create their cluster.
 const fn home_of_all() -> &'static str {
     "a"
 }

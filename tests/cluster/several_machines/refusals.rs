@@ -58,7 +58,7 @@ fn a_copied_home_and_a_wrong_clock_are_refused() {
         run(&mut place.up("a"));
         place.create_key("one");
         copy(&place.home("a"), &place.home("copy"));
-        refused(&mut place.strongroom("copy", &["up"]), "probably from a copy of this home directory");
+        refused(&mut place.strongroom("copy", &["up"]), "probably from a copy of this data directory");
 
         let invitation = run(&mut place.strongroom("a", &["invite"])).stdout();
         run(&mut place.strongroom("b", &["join", &invitation]));

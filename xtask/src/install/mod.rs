@@ -128,7 +128,7 @@ pub(crate) fn uninstall(words: &[&str], caller: &Path) -> Result<(), TaskError> 
     for path in manifest.uninstall()? {
         eprintln!("{} stays, because another program has changed it.", path.display());
     }
-    eprintln!("Removed Strongroom from {}. Home directories keep their clusters and keys.", prefix.display());
+    eprintln!("Removed Strongroom from {}. Data directories keep their clusters and keys.", prefix.display());
     Ok(())
 }
 

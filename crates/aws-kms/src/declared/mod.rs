@@ -177,7 +177,7 @@ impl SeedKey {
     /// Returns the error for an existing key that has this key's ID but differs from it. `difference`
     /// completes the phrase "a key with this KeyId exists".
     fn conflict(&self, difference: &str) -> SeedError {
-        let hint = "give this key another KeyId, or use a new home directory";
+        let hint = "give this key another KeyId, or use a new data directory";
         SeedError::at(self.line, format!("a key with this KeyId exists {difference}: {hint}"))
     }
 }

@@ -48,7 +48,7 @@ use super::{
 
 /// The maximum of `spin_us`. Busy-waiting any longer costs more than the sleep that it avoids.
 const MAX_SPIN_US: u64 = 1000;
-/// The name of the directory with the nodes' sockets, inside the daemon's home directory.
+/// The name of the directory with the nodes' sockets, inside the daemon's data directory.
 const SOCKET_DIRECTORY: &str = "s";
 
 /// A mistake in `client.toml`.
@@ -284,10 +284,10 @@ fn parse_socket(address: &str, directory: Option<&Path>) -> Result<Endpoint, Par
 }
 
 /// Returns whether a configured socket directory is missing only because this client has mounted the daemon's
-/// home directory at another path, `config_directory`. The sockets are then next to the configuration file.
+/// data directory at another path, `config_directory`. The sockets are then next to the configuration file.
 ///
 /// The daemon writes absolute socket paths, because released modules don't accept relative ones. Those paths
-/// are wrong in a container that mounts the home directory elsewhere.
+/// are wrong in a container that mounts the data directory elsewhere.
 fn is_mounted_elsewhere(socket_directory: &Path, config_directory: &Path) -> bool {
     socket_directory.is_absolute()
         && socket_directory.ends_with(SOCKET_DIRECTORY)

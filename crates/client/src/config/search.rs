@@ -90,7 +90,7 @@ impl<'a> Resolver<'a> {
         let choice = self.resolve()?;
         let mut config = match choice.step {
             step if has_aws_format(step) => Config::from_cloudhsm_file(&choice.path, self.tool())?,
-            // A home directory without a `client.toml` counts as a failed search, not as an unreadable file.
+            // A data directory without a `client.toml` counts as a failed search, not as an unreadable file.
             Step::HomeVariable if is_absent(&choice.path) => {
                 return Err(ConfigError::NotFound { looked: vec![choice.path] });
             }
@@ -140,9 +140,9 @@ impl<'a> Resolver<'a> {
         }
 
         Ok(match step {
-            // A home directory is recognized by its lock file.
+            // A data directory is recognized by its lock file.
             Step::HomeOfConfig => path.ends_with(FILE_NAME) && path.with_file_name("lock").exists(),
-            // A command that manages keys or users skips the default home directory if it isn't in use. Other
+            // A command that manages keys or users skips the default data directory if it isn't in use. Other
             // callers select it without any check.
             Step::DefaultHome => !matches!(self.caller, Caller::KeyCommand { is_default_home_used: false }),
             // `configure` accepts a missing file too, because it creates the file.

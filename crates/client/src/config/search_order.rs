@@ -1,7 +1,7 @@
 //! The order in which each program searches for its configuration. The table in
 //! `docs/reference/client-configuration.md` is generated from this file.
 //!
-//! A *home directory* contains all files of a daemon, including a `client.toml` for its clusters. *AWS's
+//! A *data directory* contains all files of a daemon, including a `client.toml` for its clusters. *AWS's
 //! file* is the configuration file that the corresponding program of AWS CloudHSM's client reads.
 //!
 //! The orders differ on purpose. If commands used the module's order, `strongroom key delete` could act on a
@@ -28,7 +28,7 @@ pub enum Caller<'a> {
     },
     /// A `strongroom` command that manages keys or users.
     KeyCommand {
-        /// Whether the default home directory is in use, even if its `client.toml` is missing.
+        /// Whether the default data directory is in use, even if its `client.toml` is missing.
         is_default_home_used: bool,
     },
     /// A `strongroom` command that controls the daemon.
@@ -46,7 +46,7 @@ pub enum Step {
     AwsFileInRun,
     /// The file that `$STRONGROOM_CONFIG` names.
     ConfigVariable,
-    /// `$STRONGROOM_CONFIG`, if it names the `client.toml` of a home directory.
+    /// `$STRONGROOM_CONFIG`, if it names the `client.toml` of a data directory.
     HomeOfConfig,
     /// `client.toml` in `$STRONGROOM_HOME`.
     HomeVariable,
@@ -54,7 +54,7 @@ pub enum Step {
     AwsVariable,
     /// AWS's file for the caller.
     AwsFile,
-    /// `client.toml` in the default home directory.
+    /// `client.toml` in the default data directory.
     DefaultHome,
     /// `client.toml` in the user's directories for configuration and data.
     UserDirectory,
@@ -95,7 +95,7 @@ impl Step {
             Self::HomeVariable => "from STRONGROOM_HOME",
             Self::AwsVariable => "from CLOUDHSM_CONFIG_FILENAME",
             Self::AwsFileInRun | Self::AwsFile | Self::AwsModuleFile => "CloudHSM's file",
-            Self::DefaultHome => "in the default home directory",
+            Self::DefaultHome => "in the default data directory",
             Self::UserDirectory => "the first in the user's directories",
             Self::SystemDirectory => "the first in the system's directories",
         }
@@ -117,7 +117,7 @@ impl Step {
 
 /// The environment variable that names the configuration file.
 pub const CONFIG_VARIABLE: &str = "STRONGROOM_CONFIG";
-/// The environment variable that names the home directory.
+/// The environment variable that names the data directory.
 pub const HOME_VARIABLE: &str = "STRONGROOM_HOME";
 /// The environment variable that names the configuration file of AWS CloudHSM's client.
 pub const CLOUDHSM_VARIABLE: &str = "CLOUDHSM_CONFIG_FILENAME";

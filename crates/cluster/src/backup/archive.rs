@@ -8,7 +8,7 @@
 //! | a cluster | `Cluster` | a `ClusterRecord` for each user, object and so on |
 //! | an emulated AWS API | `Api` | an `ApiRecord` for each key-value pair in the API's store |
 //! | a *nested backup*, which is another archive embedded in this one | `Nested` | `NestedBytes` |
-//! | everything else in the home directory, always last | `Installation` | none |
+//! | everything else in the data directory, always last | `Installation` | none |
 //!
 //! Only a table of contents with the position of each part stays in memory. Records are read from the source
 //! again when they are needed.

@@ -23,7 +23,7 @@ use crate::ClusterError;
 
 /// A chunk is closed once its items have reached this size, in bytes.
 pub(super) const TARGET_CHUNK_SIZE: usize = 256 * 1024;
-/// The maximum size of a chunk, in bytes. Only the item with the home directory's files can approach it.
+/// The maximum size of a chunk, in bytes. Only the item with the data directory's files can approach it.
 const MAX_CHUNK_SIZE: usize = 64 * 1024 * 1024;
 /// The size of the length field that precedes each chunk, in bytes.
 const LENGTH_FIELD_SIZE: usize = 4;

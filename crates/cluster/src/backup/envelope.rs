@@ -10,7 +10,7 @@
 //!
 //! Each archive has its own random AES-256 key, which encrypts the content with XAES-256-GCM: in chunks since
 //! format 5, and in one piece before that. The archive stores this key wrapped (NIST SP 800-38F, KW) under a
-//! key that is derived from the home directory's two *root keys*, `maker.key` and `root.key`.
+//! key that is derived from the data directory's two *root keys*, `maker.key` and `root.key`.
 //!
 //! All fields before the content form the *prefix*, which is authenticated as associated data.
 

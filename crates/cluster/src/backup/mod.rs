@@ -3,7 +3,7 @@
 //!
 //! As in AWS CloudHSM, each archive is encrypted with its own key, and that key is stored in wrapped form
 //! ("AWS CloudHSM cluster backups": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/backups.html>).
-//! The wrapping key is derived from the home directory's two root keys. `docs/reference/backup-images.md`
+//! The wrapping key is derived from the data directory's two root keys. `docs/reference/backup-files.md`
 //! specifies the format, and calls an archive an *image*.
 
 mod archive;

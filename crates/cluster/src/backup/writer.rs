@@ -1,5 +1,5 @@
 //! Writes a backup archive: any number of clusters, AWS APIs and embedded backups, and finally the rest of
-//! the home directory.
+//! the data directory.
 
 use std::io::{self, Read, Write};
 
@@ -60,7 +60,7 @@ impl<W: Write> ArchiveWriter<W> {
         }
     }
 
-    /// Adds the home directory's configuration files, CAs and root keys, and completes the archive.
+    /// Adds the data directory's configuration files, CAs and root keys, and completes the archive.
     pub fn finish(mut self, installation: Installation) -> io::Result<()> {
         self.chunks.add(&ArchiveItem::Installation(installation))?;
         self.chunks.finish()

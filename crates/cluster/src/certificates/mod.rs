@@ -6,7 +6,7 @@
 //!   the result. Two chains of hardware certificates prove that the request comes from the HSM ("Initialize
 //!   the cluster in AWS CloudHSM" in the AWS CloudHSM User Guide:
 //!   <https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>).
-//! - A CA in the daemon's home directory issues the certificate immediately.
+//! - A CA in the daemon's data directory issues the certificate immediately.
 //!
 //! `docs/guides/cluster-certificates.md` explains both ways to users.
 
@@ -42,7 +42,7 @@ pub enum CertificateSource {
     /// The customer issues the certificate later, and installs it with [`Cluster::initialize`]. The given
     /// roots certify the emulated hardware.
     Awaiting(Arc<HardwareRoots>),
-    /// The given CA from the home directory issues the certificate immediately.
+    /// The given CA from the data directory issues the certificate immediately.
     SelfIssued(Arc<Authority>),
 }
 

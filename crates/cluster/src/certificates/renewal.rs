@@ -29,7 +29,7 @@ pub struct Renewal {
 }
 
 impl Cluster {
-    /// Returns whether the cluster is certified by the customer's own CA, rather than by a home directory's
+    /// Returns whether the cluster is certified by the customer's own CA, rather than by a data directory's
     /// CA.
     pub fn has_customer_ca(&self) -> bool {
         // Only a cluster that the customer has to certify gets an `aws_hardware` certificate, so its presence
@@ -44,7 +44,7 @@ impl Cluster {
         certificate.is_some_and(|certificate| certificate.not_after() < now.saturating_add(RENEWAL_PERIOD))
     }
 
-    /// Replaces the certificate with a new one from the home directory's CA, which is valid from `now` on.
+    /// Replaces the certificate with a new one from the data directory's CA, which is valid from `now` on.
     ///
     /// # Errors
     ///
@@ -60,7 +60,7 @@ impl Cluster {
         self.change_identity(|old| {
             if old.trust_anchor.as_deref() != Some(anchor) && !renewal.new_ca {
                 return Err(ClusterError::Rejected(format!(
-                    "this home directory lacks the CA that has certified cluster {0}: run `strongroom \
+                    "this data directory lacks the CA that has certified cluster {0}: run `strongroom \
                      cluster renew-certificate --cluster {0} --new-ca`, and give clients the file that it \
                      prints",
                     self.name()

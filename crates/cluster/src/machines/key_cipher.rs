@@ -3,7 +3,7 @@
 use strongroom_crypto::seal::SealingKey;
 use strongroom_store::etcd::KeyCipher;
 
-/// A deterministic [`KeyCipher`] whose encryption key is derived from the home directory's root key.
+/// A deterministic [`KeyCipher`] whose encryption key is derived from the data directory's root key.
 pub struct RecordKeyCipher(SealingKey);
 
 impl RecordKeyCipher {

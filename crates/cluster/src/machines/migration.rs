@@ -1,4 +1,4 @@
-//! Moves a running cluster to another store, such as from the home directory into etcd. The nodes keep
+//! Moves a running cluster to another store, such as from the data directory into etcd. The nodes keep
 //! serving requests during the move, but changes wait until it is complete.
 //!
 //! The records are copied in their encrypted form. The target contains the marker [`RESTORING`] until the

@@ -1,4 +1,4 @@
-//! A cluster's meta record. It is the only record that is encrypted with the home directory's root key, and
+//! A cluster's meta record. It is the only record that is encrypted with the data directory's root key, and
 //! it holds the *masking key*, which decrypts all other records.
 //!
 //! ```text

@@ -1,6 +1,6 @@
 //! Rotates a cluster's *masking key* while its nodes keep serving requests. That key encrypts the cluster's
 //! records, key material and *tickets* (clients' proofs of login). It is stored in the *meta record*, which
-//! is encrypted under the home directory's root key.
+//! is encrypted under the data directory's root key.
 //!
 //! 1. The first commit puts the new key into the meta record, next to the previous key. From then on, all
 //!    commits use the new key.

@@ -13,7 +13,7 @@ use strongroom_store::{Fault, MemoryStore, SledStore, Snapshot, Store};
 
 use super::{Fixture, HandClock, TestStore, content, set_user, user_key, write};
 
-/// The root key of the released home directory, and what each of its clusters' stores holds.
+/// The root key of the released data directory, and what each of its clusters' stores holds.
 fn released() -> (Blob, Vec<Snapshot>) {
     let folder = tempfile::tempdir().unwrap();
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/1/home.tar.gz");

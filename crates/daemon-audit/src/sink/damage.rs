@@ -103,7 +103,7 @@ impl FileSink {
             _ => return None,
         };
 
-        // Ignore the change if the whole home directory has moved. The old path may now belong to another
+        // Ignore the change if the whole data directory has moved. The old path may now belong to another
         // daemon, whose files must not be touched.
         if !self.is_home_in_place() {
             return None;
@@ -111,7 +111,7 @@ impl FileSink {
         Some(change)
     }
 
-    /// Returns false if the home directory was moved or deleted after the daemon opened it.
+    /// Returns false if the data directory was moved or deleted after the daemon opened it.
     pub(super) fn is_home_in_place(&self) -> bool {
         self.home.as_deref().is_none_or(|(path, handle)| is_at(handle, path))
     }

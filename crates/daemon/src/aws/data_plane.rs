@@ -15,7 +15,7 @@ use strongroom_model::{CloudHsmOptions, NodeId};
 
 use crate::manager::ClusterManager;
 
-/// Gives the CloudHSM API access to the daemon's clusters, and to the backups in the home directory.
+/// Gives the CloudHSM API access to the daemon's clusters, and to the backups in the data directory.
 pub(crate) struct DaemonDataPlane {
     manager: Arc<ClusterManager>,
 }

@@ -1,7 +1,7 @@
 //! The server certificates with which the AWS APIs serve HTTPS. A certificate is issued when a client needs
 //! it, and is kept only in memory.
 //!
-//! The issuer is the home directory's CA ([`Authority`]). Above that CA is an [`ApiChain`], which is stored
+//! The issuer is the data directory's CA ([`Authority`]). Above that CA is an [`ApiChain`], which is stored
 //! in files: the root certificate that clients trust, and an intermediate certificate with name constraints.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -208,7 +208,7 @@ impl Drop for RunningApis {
     }
 }
 
-/// Opens the records of an API. Fails if `root.key` differs from the key that the home directory was used
+/// Opens the records of an API. Fails if `root.key` differs from the key that the data directory was used
 /// with.
 fn open_records_if_key_is_right(manager: &ClusterManager, api: AwsApi) -> Result<Arc<dyn Store>, OpenError> {
     if let Err(error) = manager.check_root_key() {

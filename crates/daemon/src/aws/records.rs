@@ -1,6 +1,6 @@
 //! Opens and reads the stores in which the AWS APIs keep their resources as records.
 //!
-//! The inventory (`inventory.json`) lists each store in the home directory, so that a missing store is
+//! The inventory (`inventory.json`) lists each store in the data directory, so that a missing store is
 //! reported as lost instead of being created again.
 
 use std::sync::Arc;
@@ -50,7 +50,7 @@ impl OpenError {
     }
 }
 
-/// Opens the records of an API: in etcd if the daemon uses etcd, and otherwise in the home directory.
+/// Opens the records of an API: in etcd if the daemon uses etcd, and otherwise in the data directory.
 pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<dyn Store>, OpenError> {
     if let Err(marker) = RestoreMarker::check_part(manager.home(), &Part::Api(api)) {
         return Err(OpenError::unavailable(manager, api, marker.to_string(), RecoveryHint::InCause));
@@ -78,7 +78,7 @@ pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<
     })
 }
 
-/// Opens an API's store in the home directory, and adds the store to the inventory.
+/// Opens an API's store in the data directory, and adds the store to the inventory.
 fn open_local_store(manager: &ClusterManager, api: AwsApi) -> Result<SledStore, StoreError> {
     let store = match manager.early_stores.take(api) {
         Some(opened) => opened?,

@@ -182,7 +182,7 @@ pub(crate) fn client_config(
 }
 
 /// Returns TLS settings that trust the CA certificate `anchor`. The client reads trust anchors only from
-/// files, so this function first saves the certificate in the home directory.
+/// files, so this function first saves the certificate in the data directory.
 fn load_tls(manager: &ClusterManager, name: &str, anchor: &str) -> Result<Tls, ConnectError> {
     let path = manager.home().shared().join(name).with_extension("crt");
     if fs::read(&path).ok().as_deref() != Some(anchor.as_bytes()) {

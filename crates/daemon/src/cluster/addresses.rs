@@ -107,7 +107,7 @@ pub enum AddressError {
 }
 
 impl Addresses {
-    /// Reads the saved addresses from a home directory.
+    /// Reads the saved addresses from a data directory.
     ///
     /// # Errors
     ///

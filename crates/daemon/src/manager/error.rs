@@ -88,7 +88,7 @@ pub enum ManagerError {
         "the clusters here aren't in etcd, so no other machine can serve them: start with `strongroom up --store etcd://HOST:PORT`"
     )]
     NoEtcd,
-    /// Other machines need the records of the AWS APIs, which are still in the home directory at this path.
+    /// Other machines need the records of the AWS APIs, which are still in the data directory at this path.
     #[error(
         "the records of the AWS APIs are still in {}: run `strongroom down` and `strongroom up`, which moves them to etcd, and \
          then this command again",
@@ -116,10 +116,10 @@ pub enum ManagerError {
     /// A fault plan can't be loaded.
     #[error(transparent)]
     Plan(#[from] PlanError),
-    /// A file or a socket in the home directory can't be used.
+    /// A file or a socket in the data directory can't be used.
     #[error(transparent)]
     Home(#[from] HomeError),
-    /// A certificate authority in the home directory can't be used.
+    /// A certificate authority in the data directory can't be used.
     #[error(transparent)]
     Authority(#[from] AuthorityError),
     /// A running cluster, or one of its nodes, can't be changed.
@@ -139,10 +139,10 @@ impl From<ManagerError> for RequestError {
     }
 }
 
-/// Why the clusters of a home directory can't be opened.
+/// Why the clusters of a data directory can't be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The home directory can't be used.
+    /// The data directory can't be used.
     #[error(transparent)]
     Home(#[from] HomeError),
     /// A cluster can't be opened although it may be intact, because another process has locked its store.

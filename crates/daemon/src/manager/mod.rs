@@ -1,4 +1,4 @@
-//! [`ClusterManager`] owns all clusters of a home directory: it opens, creates, deletes and moves them.
+//! [`ClusterManager`] owns all clusters of a data directory: it opens, creates, deletes and moves them.
 //!
 //! This file has the manager's state, and the steps that all new clusters share. Each submodule adds the
 //! methods for one subject.
@@ -80,7 +80,7 @@ pub(crate) struct ScheduleError {
     pub(crate) next_attempt: Instant,
 }
 
-/// Serves the clusters of a home directory until it's stopped or dropped.
+/// Serves the clusters of a data directory until it's stopped or dropped.
 pub struct ClusterManager {
     home: Home,
     /// The root keys, which encrypt all clusters and backups.
@@ -122,7 +122,7 @@ pub struct ClusterManager {
     /// Held during backups, restores, repairs and rotations of the root keys (see `recovery`). The threads of
     /// the AWS APIs must never take this lock, because a restore holds it while waiting for them.
     pub(crate) maintenance: Mutex<()>,
-    /// The lock on the home directory. Fields are dropped in order, so this lock is released last.
+    /// The lock on the data directory. Fields are dropped in order, so this lock is released last.
     lock: File,
 }
 
@@ -215,7 +215,7 @@ impl ClusterManager {
         Ok(status)
     }
 
-    /// Opens a store in the home directory for a cluster that is being created, restored or moved there.
+    /// Opens a store in the data directory for a cluster that is being created, restored or moved there.
     fn new_store(&self, name: &str) -> Result<Arc<dyn Store>, StoreError> {
         let path = self.home.cluster(name);
         let store = SledStore::open(&path)?;
@@ -296,7 +296,7 @@ impl ClusterManager {
         })
     }
 
-    /// Returns the root keys of the home directory.
+    /// Returns the root keys of the data directory.
     pub(crate) fn keys(&self) -> Arc<KeyRing> {
         Arc::clone(&self.keys.read())
     }
@@ -311,7 +311,7 @@ impl ClusterManager {
         Ok(act(&service)?)
     }
 
-    /// Returns whether the home directory still exists, and is still the one that this daemon has locked.
+    /// Returns whether the data directory still exists, and is still the one that this daemon has locked.
     pub(crate) fn has_home(&self) -> bool {
         self.home.is_same_as_locked(&self.lock)
     }
@@ -326,7 +326,7 @@ impl ClusterManager {
         self.maintenance.is_locked()
     }
 
-    /// Returns why a CA of the home directory can't be used.
+    /// Returns why a CA of the data directory can't be used.
     pub(crate) fn authority_error(&self) -> Option<AuthorityError> {
         self.authorities.first_error()
     }

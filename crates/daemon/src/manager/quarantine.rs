@@ -1,4 +1,4 @@
-//! Preserves the files that a restore or a repair replaces. They are moved to `replaced/` in the home
+//! Preserves the files that a restore or a repair replaces. They are moved to `replaced/` in the data
 //! directory, and never deleted.
 
 use std::io::{self, ErrorKind};
@@ -10,8 +10,8 @@ use strongroom_daemon_home::{AwsApi, Home, HomeError, KeyRing, RootKeys, files};
 use strongroom_node::Clock;
 use strongroom_os::files::{PRIVATE_DIRECTORY, create_directories, create_directory, remove_tree, rename};
 
-/// A directory for files that were moved out of the way. It has the layout of a home directory. It also
-/// contains the root keys that decrypt the files, unless those keys are stored outside the home directory.
+/// A directory for files that were moved out of the way. It has the layout of a data directory. It also
+/// contains the root keys that decrypt the files, unless those keys are stored outside the data directory.
 pub(crate) struct Quarantine {
     home: Home,
     directory: Home,
@@ -36,7 +36,7 @@ impl Quarantine {
         Ok(Self { home: home.clone(), directory, moved: Vec::new(), must_keep: false })
     }
 
-    /// Moves a file or directory from the home directory into the quarantine. Does nothing if it doesn't
+    /// Moves a file or directory from the data directory into the quarantine. Does nothing if it doesn't
     /// exist.
     pub(crate) fn move_in(&mut self, path: PathBuf) -> io::Result<()> {
         let Ok(relative) = path.strip_prefix(self.home.path()).map(Path::to_owned) else {
@@ -92,7 +92,7 @@ impl Quarantine {
         None
     }
 
-    /// Moves everything back into the home directory, and deletes the quarantine unless it has files to keep.
+    /// Moves everything back into the data directory, and deletes the quarantine unless it has files to keep.
     pub(crate) fn undo(self) {
         for relative in self.moved.iter().rev() {
             let from = self.directory.path().join(relative);
@@ -139,8 +139,8 @@ fn create_numbered_directory(parent: &Path) -> io::Result<PathBuf> {
     }
 }
 
-/// Returns whether the home directory refers to `keys` through symbolic links. Such keys are stored elsewhere
-/// on purpose, and must not be copied into the home directory.
+/// Returns whether the data directory refers to `keys` through symbolic links. Such keys are stored elsewhere
+/// on purpose, and must not be copied into the data directory.
 pub(crate) fn are_keys_linked(home: &Home, keys: &KeyRing) -> bool {
     (home.root_key().is_symlink() || home.maker_key().is_symlink())
         && RootKeys::load(home).is_ok_and(|found| found.is_same(keys))

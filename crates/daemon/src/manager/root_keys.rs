@@ -2,7 +2,7 @@
 //!
 //! The root keys (`root.key` and `maker.key`) encrypt all clusters and backups. The *key ring* consists of
 //! the current keys and the previous ones from before each rotation. A key is *changed* if it differs from
-//! the key that the home directory was last used with.
+//! the key that the data directory was last used with.
 //!
 //! A user who is restoring a backup may copy other keys over the files. The daemon must then neither lose its
 //! own keys nor seal data with wrong ones.
@@ -84,7 +84,7 @@ pub(super) fn save_key_ids(home: &Home, keys: &KeyRing, needs_other_keys: impl F
     }
 }
 
-/// Returns the error for a key that differs from the one that the home directory was used with.
+/// Returns the error for a key that differs from the one that the data directory was used with.
 fn changed_key_error(home: &Home, keys: &KeyRing, file: KeyFile) -> HomeError {
     let path = file.path(home);
     match keys.source() {
@@ -107,7 +107,7 @@ impl ClusterManager {
         self.keys().source().clone()
     }
 
-    /// If a root key differs from the one that the home directory was used with, returns its file and the
+    /// If a root key differs from the one that the data directory was used with, returns its file and the
     /// error.
     pub(crate) fn changed_key(&self) -> Option<(KeyFile, HomeError)> {
         let keys = self.keys();
@@ -128,7 +128,7 @@ impl ClusterManager {
         self.stores().is_some_and(|stores| stores.are_outdated(&self.keys()))
     }
 
-    /// Checks that new data may be sealed: the root keys are this home directory's, and no other machine has
+    /// Checks that new data may be sealed: the root keys are this data directory's, and no other machine has
     /// rotated them.
     pub(crate) fn check_sealing(&self) -> Result<(), ManagerError> {
         self.check_root_key()?;
@@ -253,14 +253,14 @@ impl ClusterManager {
         }
     }
 
-    /// Returns whether the home directory has no clusters, backups or API records that need its root keys.
+    /// Returns whether the data directory has no clusters, backups or API records that need its root keys.
     fn has_no_data(&self) -> bool {
         self.clusters.is_empty()
             && !self.backups.list(None).iter().any(|info| info.has_data())
             && !AwsApi::ALL.into_iter().any(|api| self.has_api_data(api))
     }
 
-    /// Replaces the root keys of a home directory that no longer needs its own. Everything that was created
+    /// Replaces the root keys of a data directory that no longer needs its own. Everything that was created
     /// under the previous keys is quarantined with them. The AWS APIs must be stopped.
     pub(crate) fn adopt_root_keys(
         &self,
@@ -300,7 +300,7 @@ impl ClusterManager {
         self.backups.clear();
         self.use_keys(keys);
         tracing::info!(
-            "the home directory has the root keys of a backup now; the former ones are in {}",
+            "the data directory has the root keys of a backup now; the former ones are in {}",
             quarantine.path().display()
         );
         Ok(())

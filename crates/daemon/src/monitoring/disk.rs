@@ -1,4 +1,4 @@
-//! Measures the space on the disk that holds the home directory.
+//! Measures the space on the disk that holds the data directory.
 
 use std::path::Path;
 

@@ -39,7 +39,7 @@ impl Source for ManagerSource {
     fn overview(&self) -> Result<Value, SourceError> {
         let manager = self.manager()?;
 
-        // Add the home directory to the commands that the problems suggest, so that they work in any
+        // Add the data directory to the commands that the problems suggest, so that they work in any
         // terminal.
         let mut problems = problems(&manager, &self.consistency);
         for entry in &mut problems {

@@ -35,7 +35,7 @@ pub(crate) struct Exporter {
 /// The content of a metrics file.
 #[derive(Serialize, Deserialize)]
 struct Saved {
-    /// The home directory of the token's daemon, whose name identifies the slot.
+    /// The data directory of the token's daemon, whose name identifies the slot.
     home: PathBuf,
     #[serde(rename = "figures")]
     metrics: ClusterMetrics,
@@ -56,7 +56,7 @@ impl Exporter {
         {
             let saved =
                 Saved { home: manager.home().path().to_owned(), metrics: cluster_metrics(manager, &service) };
-            let content = serde_json::to_vec(&saved).expect("a token's home directory has an ASCII name");
+            let content = serde_json::to_vec(&saved).expect("a token's data directory has an ASCII name");
             // Ignore an error. Writing fails once the run has ended and deleted its directory.
             let _ = files::replace(file, &file.with_extension("new"), &content, PUBLIC);
         }

@@ -1,5 +1,5 @@
 //! Restores the records of an AWS API from a backup archive. Each API keeps its resources as records in a
-//! store of its own, in the home directory or in etcd.
+//! store of its own, in the data directory or in etcd.
 
 use strongroom_aws_private_ca::Restoration;
 use strongroom_cluster::{Archive, ClusterError, SystemClock};
@@ -58,7 +58,7 @@ impl Recovery<'_> {
             return wiping_stack(|| replace_records(&store, records, revision));
         };
 
-        // The records go to etcd. The inventory lists only the APIs whose stores are in the home directory.
+        // The records go to etcd. The inventory lists only the APIs whose stores are in the data directory.
         manager.inventory().change(|inventory| inventory.apis.remove(&api));
         if let Some(corrupt) = stores.damaged_records(api.name())? {
             let records = wiping_stack(|| records.collect::<Result<_, ClusterError>>())?;

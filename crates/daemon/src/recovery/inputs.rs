@@ -45,7 +45,7 @@ pub(super) struct ArchiveInfo {
     pub(super) files: BTreeMap<ListedFile, Blob>,
     /// The content of `config.toml`.
     pub(super) config: Option<Blob>,
-    /// The content of the twins' files, keyed by their paths relative to the home directory.
+    /// The content of the twins' files, keyed by their paths relative to the data directory.
     pub(super) twins: BTreeMap<String, Blob>,
     /// The address at which the AWS APIs were served.
     pub(super) aws_address: Option<SocketAddr>,
@@ -79,7 +79,7 @@ pub(super) struct BackedUpCluster {
     pub(super) password_hashes: PasswordHashes,
 }
 
-/// The state of the installation that a backup is restored into. The default value is a new home directory.
+/// The state of the installation that a backup is restored into. The default value is a new data directory.
 #[derive(Clone, Default)]
 #[cfg_attr(test, derive(Debug))]
 pub(super) struct HomeState {
@@ -103,7 +103,7 @@ pub(super) struct HomeState {
     pub(super) config_file: PathBuf,
     /// The content of `config_file`, if the file is intact.
     pub(super) config: Option<Blob>,
-    /// Which of these files already exist in the home directory: `root.key`, an intact `config.toml`, and an
+    /// Which of these files already exist in the data directory: `root.key`, an intact `config.toml`, and an
     /// intact file for each of the archive's twins.
     pub(super) existing_paths: BTreeSet<PathBuf>,
     /// For each cluster, the current hashes of the users who have saved passwords in the archive.
@@ -177,7 +177,7 @@ impl ArchiveInfo {
 }
 
 impl HomeState {
-    /// Returns the paths of the home directory.
+    /// Returns the paths of the data directory.
     pub(super) fn paths(&self) -> Home {
         Home::new(&self.path)
     }

@@ -113,7 +113,7 @@ fn audited(manager: &ClusterManager, info: BackupInfo, action: fn(String) -> Own
     info
 }
 
-/// Plans a restore into a home directory that doesn't exist yet, and returns the report of a dry run.
+/// Plans a restore into a data directory that doesn't exist yet, and returns the report of a dry run.
 ///
 /// # Errors
 ///

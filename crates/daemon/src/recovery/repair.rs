@@ -44,7 +44,7 @@ fn is_temporary(problem: &UnavailableError) -> bool {
 }
 
 impl Recovery<'_> {
-    /// Implements `strongroom store accept`. Serves a store in the home directory as it is, although it
+    /// Implements `strongroom store accept`. Serves a store in the data directory as it is, although it
     /// doesn't match its commit marker (the file with its last acknowledged revision). API records or files
     /// that are lost are given up instead.
     pub(crate) fn accept_store(&self, part: &Part) -> Result<(), RecoveryError> {

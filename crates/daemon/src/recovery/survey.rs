@@ -55,7 +55,7 @@ impl ArchiveInfo {
 }
 
 impl HomeState {
-    /// Describes a home directory that no daemon has used yet.
+    /// Describes a data directory that no daemon has used yet.
     pub(super) fn for_new_home(home: &Home) -> Self {
         let now = SystemClock.now();
         Self {

@@ -158,7 +158,7 @@ impl Recovery<'_> {
         }
     }
 
-    /// Adds the files of twins (clusters that imitate another device), if they are in the home directory.
+    /// Adds the files of twins (clusters that imitate another device), if they are in the data directory.
     fn add_twins(&self, installation: &mut Installation) {
         let home = self.manager.home();
         // Only `client.toml` says which of the twins' files are in use.

@@ -31,7 +31,7 @@ pub enum TokenServiceError {
     /// The token's key, or one of SoftHSM's files, can't be read.
     #[error(transparent)]
     Key(#[from] TokenError),
-    /// The home directory can't be used.
+    /// The data directory can't be used.
     #[error(transparent)]
     Home(#[from] HomeError),
     /// The daemon can't start.

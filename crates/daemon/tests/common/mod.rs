@@ -23,7 +23,7 @@ pub(crate) const PASSWORD: &[u8] = b"app-password";
 /// The time limit for everything, which is enough on a busy machine.
 pub(crate) const LONG: Duration = Duration::from_secs(30);
 
-/// A temporary home directory.
+/// A temporary data directory.
 pub(crate) struct TestHome {
     pub(crate) home: Home,
     _dir: tempfile::TempDir,

@@ -38,7 +38,7 @@ pub(crate) use server::ServerState;
 
 /// The prefix of the name of each job's temporary directory.
 pub(crate) const DIRECTORY_PREFIX: &str = "sr-explore-";
-/// The maximum length of the path in which job directories are created. A job's home directory contains a
+/// The maximum length of the path in which job directories are created. A job's data directory contains a
 /// Unix socket, whose whole path is limited to 107 bytes.
 const MAX_PARENT_PATH_LEN: usize = 40;
 /// The file in a job's directory that the supervisor keeps locked for as long as it runs.
@@ -63,7 +63,7 @@ pub struct Daemons {
 /// response is a `Result`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Starts a daemon in the job's home directory. The response is the daemon's [`Status`].
+    /// Starts a daemon in the job's data directory. The response is the daemon's [`Status`].
     ///
     /// `aws` enables the AWS APIs. Unless `keeps_home` is set, the daemon is a temporary one (see
     /// [`Launch`]).

@@ -1,4 +1,4 @@
-//! The files that a run starts with: private copies of the daemon's home directory and of the user's working
+//! The files that a run starts with: private copies of the daemon's data directory and of the user's working
 //! directory. Each *job*, a worker that performs one run at a time, keeps its copies in its own directory.
 //!
 //! `template.rs` prepares both directories once for all runs. `workdir.rs` restores a job's working directory
@@ -9,7 +9,7 @@ pub(crate) mod template;
 pub(crate) mod tree;
 pub(crate) mod workdir;
 
-/// The subdirectory of a job's directory that is the daemon's home directory.
+/// The subdirectory of a job's directory that is the daemon's data directory.
 pub(crate) const HOME_DIRECTORY: &str = "home";
 /// The subdirectory of a job's directory that has the copy of the user's working directory.
 pub(crate) const WORK_DIRECTORY: &str = "work";

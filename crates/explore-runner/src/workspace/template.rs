@@ -17,7 +17,7 @@ use crate::job::{self, Job};
 use crate::supervisor::Request;
 use crate::{Context, file_error, trial};
 
-/// The home directory of a stopped daemon and a snapshot of the working directory, both as `--setup` left
+/// The data directory of a stopped daemon and a snapshot of the working directory, both as `--setup` left
 /// them. They are stored in the directory of the first job.
 #[derive(Debug)]
 pub(crate) struct Template {
@@ -83,7 +83,7 @@ impl Template {
         Ok(Self { home, workdir, size, objects, passes_check: false })
     }
 
-    /// Resets a job's home directory, temporary directory and working directory for a new run.
+    /// Resets a job's data directory, temporary directory and working directory for a new run.
     pub(crate) fn copy_to(&self, job: &mut Job, cancellation: &Cancellation) -> Result<(), RunnerError> {
         let home = job.home.path();
         remove_in_parallel(home, tree::remove)
@@ -99,7 +99,7 @@ impl Template {
     }
 }
 
-/// Marks the job's home directory as temporary, so that its files aren't flushed to disk.
+/// Marks the job's data directory as temporary, so that its files aren't flushed to disk.
 fn mark_home_temporary(job: &Job) -> Result<(), RunnerError> {
     job.home.prepare_temporary().map_err(|error| RunnerError::File(error.to_string()))
 }

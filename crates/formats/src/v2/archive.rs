@@ -1,5 +1,5 @@
 //! The content of a backup archive since format 3: any number of clusters, and the rest of their
-//! *installation*, which is everything else that the daemon keeps in its home directory.
+//! *installation*, which is everything else that the daemon keeps in its data directory.
 
 use minicbor::{Decode, Encode};
 use strongroom_model::Blob;
@@ -83,7 +83,7 @@ pub struct Installation {
     /// The records of the AWS APIs.
     #[n(2)]
     pub apis: Vec<ApiRecords>,
-    /// The CAs of the home directory, with their keys.
+    /// The CAs of the data directory, with their keys.
     #[n(3)]
     pub authorities: Vec<NamedBytes>,
     /// The configuration files and the saved passwords.

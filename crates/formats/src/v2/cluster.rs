@@ -6,7 +6,7 @@ use strongroom_model::Blob;
 use super::{Profile, Record};
 use crate::cbor::blob;
 
-/// A cluster's *meta record*. It is encrypted under the home directory's root key, and holds the key for all
+/// A cluster's *meta record*. It is encrypted under the data directory's root key, and holds the key for all
 /// other records.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Cluster {

@@ -46,7 +46,7 @@ pub struct Presence {
     /// The daemon's wall-clock time when it wrote the record, in seconds since 1970.
     #[n(3)]
     pub clock: u64,
-    /// An opaque ID of the daemon's machine and home directory. A restarted daemon recognizes its own old
+    /// An opaque ID of the daemon's machine and data directory. A restarted daemon recognizes its own old
     /// presence by this ID.
     #[cbor(n(4), with = "minicbor::bytes")]
     pub place: Vec<u8>,
@@ -155,7 +155,7 @@ pub struct MachineLayout {
     /// The cluster name in each slot of the machine's `client.toml`.
     #[n(2)]
     pub slots: BTreeMap<usize, String>,
-    /// The names of the clusters that are stored in the machine's home directory rather than in etcd.
+    /// The names of the clusters that are stored in the machine's data directory rather than in etcd.
     #[n(3)]
     pub local_clusters: BTreeSet<String>,
 }
@@ -207,7 +207,7 @@ pub struct Acceptance {
 /// The key files that all machines share. A joining machine receives them.
 #[derive(Clone, PartialEq, Encode, Decode)]
 pub struct JoiningFiles {
-    /// The files to write into the joining machine's home directory.
+    /// The files to write into the joining machine's data directory.
     #[n(0)]
     pub files: Vec<JoiningFile>,
 }
@@ -215,7 +215,7 @@ pub struct JoiningFiles {
 /// A file that a joining machine receives.
 #[derive(Clone, PartialEq, Encode, Decode)]
 pub struct JoiningFile {
-    /// The file's path, relative to the home directory.
+    /// The file's path, relative to the data directory.
     #[n(0)]
     pub path: String,
     /// The file's content.

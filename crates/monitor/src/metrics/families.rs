@@ -104,7 +104,7 @@ impl DaemonMetrics {
         write_family(encoder, Gauge, "troubles", "Troubles of a cluster, or of the daemon itself", problems)?;
 
         let free_bytes = self.free_bytes.map(|bytes| (Labels::default(), bytes));
-        write_family(encoder, Gauge, "disk_free_bytes", "The free space for the home directory", free_bytes)?;
+        write_family(encoder, Gauge, "disk_free_bytes", "The free space for the data directory", free_bytes)?;
 
         let calls = self.aws_calls.iter().map(|calls| {
             let labels = Labels::new("service", calls.service).with("operation", calls.operation);

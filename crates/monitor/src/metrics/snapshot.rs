@@ -31,7 +31,7 @@ pub struct DaemonMetrics {
     /// The number of problems that `strongroom status` currently reports, keyed by the cluster's name. The
     /// key `None` stands for the daemon itself.
     pub problems: BTreeMap<Option<String>, ProblemCounts>,
-    /// The free space on the disk that holds the home directory, if it can be determined.
+    /// The free space on the disk that holds the data directory, if it can be determined.
     pub free_bytes: Option<u64>,
     /// The number of calls to the AWS APIs, by operation and outcome.
     pub aws_calls: Vec<AwsCallMetrics>,

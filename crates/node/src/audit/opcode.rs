@@ -185,7 +185,7 @@ opcodes! {
     RESET_PASSWORD = SR_RESET_PASSWORD 0x5110 User;
     /// The daemon's owner creates a backup.
     CREATE_BACKUP = SR_CREATE_BACKUP 0x5111 Generic;
-    /// The daemon's owner copies a backup out of the home directory.
+    /// The daemon's owner copies a backup out of the data directory.
     EXPORT_BACKUP = SR_EXPORT_BACKUP 0x5112 Generic;
     /// The daemon's owner restores the cluster from a backup.
     RESTORE_BACKUP = SR_RESTORE_BACKUP 0x5113 Generic;

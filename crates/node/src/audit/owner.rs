@@ -24,7 +24,7 @@ pub enum OwnerAction {
         /// The ID of the new backup.
         id: String,
     },
-    /// A backup was copied out of the home directory.
+    /// A backup was copied out of the data directory.
     ExportBackup {
         /// The ID of the exported backup.
         id: String,
@@ -41,7 +41,7 @@ pub enum OwnerAction {
     },
     /// The cluster's certificate was renewed.
     RenewCertificate,
-    /// The root keys of the home directory were replaced.
+    /// The root keys of the data directory were replaced.
     RotateRootKeys,
     /// The cluster's masking key was replaced.
     ReplaceMaskingKey,

@@ -37,7 +37,7 @@ pub const SYSTEM_DIRECTORIES: &[&str] =
     if cfg!(windows) { &[] } else { &["/etc/strongroom", "/var/lib/strongroom"] };
 
 /// Returns Strongroom's per-user directories: first the configuration directory, then the default for the
-/// daemon's home directory. `variable` looks up an environment variable that contains a path.
+/// daemon's data directory. `variable` looks up an environment variable that contains a path.
 pub fn user_directories(variable: impl Fn(&str) -> Option<PathBuf>) -> Vec<PathBuf> {
     let xdg_directory = |name, default| variable(name).or_else(|| Some(variable("HOME")?.join(default)));
 

@@ -25,7 +25,7 @@ pub const SYSTEM_CA_FILE: Option<&str> =
 /// On Linux, a memory-backed directory in which all users can create files.
 pub const SHARED_MEMORY: &str = "/dev/shm";
 
-/// Returns the default for the daemon's home directory: `/var/lib/strongroom` for root, and otherwise
+/// Returns the default for the daemon's data directory: `/var/lib/strongroom` for root, and otherwise
 /// `strongroom` in `$XDG_DATA_HOME` or `~/.local/share`. On Windows it's `strongroom` in `%LOCALAPPDATA%`.
 pub fn default_home() -> PathBuf {
     system::data_directory().join("strongroom")

@@ -12,7 +12,7 @@ pub(super) fn data_directory() -> PathBuf {
 }
 
 pub(super) fn state_directory() -> Option<PathBuf> {
-    // The name differs from the one on Unix, because here `strongroom` is the default home directory, which
+    // The name differs from the one on Unix, because here `strongroom` is the default data directory, which
     // only a daemon or `strongroom up` should create.
     Some(local_data()?.join("strongroom-state"))
 }

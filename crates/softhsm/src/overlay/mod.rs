@@ -3,7 +3,7 @@
 //!
 //! Each record of the overlay identifies the object or PIN that it replaces by a hash of the content. If
 //! SoftHSM later changes the same object or PIN, the hash no longer matches: SoftHSM's new version becomes
-//! visible, and no record is lost. `docs/internals/softhsm-mode.md` describes the format of the records.
+//! visible, and no record is lost. `docs/reference/softhsm-mode.md` describes the format of the records.
 
 mod file;
 mod login;

@@ -245,8 +245,8 @@ impl EtcdStore {
 
         if decode::<Fence>(&fence.value)?.start != self.start_id {
             let message = format!(
-                "another daemon with the id {} has started, probably from a copy of this home directory: stop one of them; to add \
-                 a machine, use `strongroom join` with a new home directory",
+                "another daemon with the id {} has started, probably from a copy of this data directory: stop one of them; to add \
+                 a machine, use `strongroom join` with a new data directory",
                 self.daemon
             );
             return Err(self.state.stop(&mut inner, message));

@@ -16,7 +16,7 @@ use super::{Acknowledged, EtcdParts, EtcdStore};
 use crate::{Revision, StoreError};
 
 /// The number of checkpoints that are kept in etcd for each daemon. Old checkpoints are needed only to verify
-/// an old copy of a home directory.
+/// an old copy of a data directory.
 pub const MAX_CHECKPOINTS: usize = 32;
 /// How many times the verification is attempted while etcd's responses turn out to be stale.
 const MAX_ATTEMPTS: usize = 10;
@@ -324,7 +324,7 @@ impl From<Mismatch> for StoreError {
             }
             Mismatch::Unverifiable => {
                 return Self::Stopped(format!(
-                    "this home directory is too old to verify that etcd has its changes: the daemon has started at \
+                    "this data directory is too old to verify that etcd has its changes: the daemon has started at \
                      least {MAX_CHECKPOINTS} times from a newer copy. To accept etcd's state, run `strongroom store \
                      accept` and `strongroom up` ({GUIDE})"
                 ));

@@ -91,8 +91,8 @@ pub struct EtcdParts {
     pub daemon: DaemonId,
     /// The host name of this machine.
     pub machine: String,
-    /// An opaque ID of this machine and home directory, which no two running daemons share. It distinguishes
-    /// a restart from a second daemon that runs on a copy of the home directory.
+    /// An opaque ID of this machine and data directory, which no two running daemons share. It distinguishes
+    /// a restart from a second daemon that runs on a copy of the data directory.
     pub place: Vec<u8>,
     /// The local storage in which this daemon records the last write of its checkpoint.
     pub marker: Box<dyn CheckpointMarker>,

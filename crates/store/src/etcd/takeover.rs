@@ -80,12 +80,12 @@ impl EtcdStore {
         }
     }
 
-    /// Checks that no daemon with the same ID is running from a copy of this home directory.
+    /// Checks that no daemon with the same ID is running from a copy of this data directory.
     fn check_no_duplicate_daemon(&self, metadata: &TxnResponse) -> Result<(), StoreError> {
         let initial = metadata.record(&self.keys.own_presence);
         let presence = initial.and_then(|record| decode::<Presence>(&record.value).ok());
 
-        // No wait is needed if the presence comes from this very home directory. Only one process at a time
+        // No wait is needed if the presence comes from this very data directory. Only one process at a time
         // can use the directory, so the process that wrote the presence has exited.
         if presence.is_none_or(|presence| presence.place == self.place) {
             return Ok(());
@@ -99,8 +99,8 @@ impl EtcdStore {
             let response = self.read_metadata()?;
             if response.record(&self.keys.own_presence).is_some_and(|current| Some(current) != initial) {
                 return Err(StoreError::Stopped(format!(
-                    "another daemon with the id {} runs, probably from a copy of this home directory: stop one of them; \
-                     to add a machine, use `strongroom join` with a new home directory",
+                    "another daemon with the id {} runs, probably from a copy of this data directory: stop one of them; \
+                     to add a machine, use `strongroom join` with a new data directory",
                     self.daemon
                 )));
             }

@@ -1,4 +1,4 @@
-//! The options that many commands share, to select a home directory, a cluster and the user to log in as.
+//! The options that many commands share, to select a data directory, a cluster and the user to log in as.
 
 use std::path::PathBuf;
 
@@ -17,21 +17,21 @@ macro_rules! login_help {
 The command logs in as the user that --login-username and --login-role name. Without them, it takes STRONGROOM_PIN
 (user:password) and STRONGROOM_ROLE, or CLOUDHSM_PIN and CLOUDHSM_ROLE. Without those, it takes a user that `strongroom up`
 created: the first crypto user for `key` and `crypto`, the officer for other commands. Unless a variable has the password,
-the command reads it from secrets.json in the home directory, or asks for it."
+the command reads it from secrets.json in the data directory, or asks for it."
     };
 }
 pub(super) use login_help;
 
-/// The option for the daemon's home directory.
+/// The option for the daemon's data directory.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct HomeOption {
-    /// Home directory of the daemon; `strongroom status` prints the default
+    /// Data directory of the daemon; `strongroom status` prints the default
     #[arg(long, global = true, value_name = "DIR", env = "STRONGROOM_HOME")]
     pub(crate) home: Option<PathBuf>,
 }
 
 impl HomeOption {
-    /// Returns the absolute path of the home directory for the commands that control the daemon. Without the
+    /// Returns the absolute path of the data directory for the commands that control the daemon. Without the
     /// option, that is the directory of the `client.toml` that the environment selects.
     pub(crate) fn path(&self) -> PathBuf {
         let file = lookup::for_daemon(self).path;

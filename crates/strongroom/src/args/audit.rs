@@ -18,7 +18,7 @@ Examples:
   strongroom audit verify --file audit.jsonl         check an export
   strongroom audit verify --since audit.jsonl        check that the logs still have all records of an export
 
-Only the owner of the home directory can read the logs. Each node logs logins, changes of users, keys and quorums, but not
+Only the owner of the data directory can read the logs. Each node logs logins, changes of users, keys and quorums, but not
 the use of keys. `verify` needs root.key. If it finds a problem, it prints the file and line, and the exit code is 1.
 docs/reference/audit-log.md explains the fields and opcodes.";
 
@@ -52,14 +52,14 @@ pub(crate) enum AuditCommand {
         follow: bool,
     },
     /// Check that no record is missing or changed
-    #[command(mut_arg("cluster", |cluster| cluster.help("Name of the cluster [default: all clusters of the home directory]")))]
+    #[command(mut_arg("cluster", |cluster| cluster.help("Name of the cluster [default: all clusters of the data directory]")))]
     Verify {
         #[command(flatten)]
         logs: Logs,
         /// First record that must exist, if older files are in an archive
         #[arg(long, value_name = "SEQ", value_parser = parse_sequence_number, default_value = "0")]
         from: u64,
-        /// Check an export instead of the logs in the home directory
+        /// Check an export instead of the logs in the data directory
         #[arg(long, value_name = "FILE")]
         file: Option<PathBuf>,
         /// Also check that the logs continue this export

@@ -21,7 +21,7 @@ Examples:
   strongroom backup keep --id backup-ax3...        never expires; others do after 90 days
 
 The daemon also creates a backup when a cluster gets its first officer, before it adds or removes a node, and once a
-day. Backups are encrypted: to restore one elsewhere, you need copies of root.key and maker.key of the home directory where it
+day. Backups are encrypted: to restore one elsewhere, you need copies of root.key and maker.key of the data directory where it
 was created.";
 
 #[derive(Debug, Subcommand)]
@@ -139,7 +139,7 @@ impl From<PartName> for Part {
     }
 }
 
-/// The options that select a backup in the home directory by its ID.
+/// The options that select a backup in the data directory by its ID.
 #[derive(Debug, Args)]
 pub(crate) struct OneBackup {
     #[command(flatten)]

@@ -58,7 +58,7 @@ pub(crate) enum ClusterCommand {
         /// Also replace the cluster's key for TLS
         #[arg(long)]
         new_key: bool,
-        /// Use this home directory's CA, although clients trust another
+        /// Use this data directory's CA, although clients trust another
         #[arg(long)]
         new_ca: bool,
     },

@@ -21,7 +21,7 @@ pub(crate) struct Status {
 pub(crate) struct Serve {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Configuration file [default: config.toml in the home directory]
+    /// Configuration file [default: config.toml in the data directory]
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Serve the AWS APIs, by default at the configured address
@@ -36,7 +36,7 @@ pub(crate) struct Serve {
     /// Detach from the terminal; `strongroom up` uses this
     #[arg(long, hide = true)]
     pub(crate) background: bool,
-    /// End and delete the home directory with standard input
+    /// End and delete the data directory with standard input
     #[arg(long, hide = true)]
     pub(crate) temporary: bool,
     /// Serve a token in SoftHSM's place; the module uses this

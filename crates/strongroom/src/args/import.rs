@@ -20,7 +20,7 @@ pub(crate) enum ImportCommand {
     ///
     /// The clusters have the tokens' labels, objects and attributes. The crypto user `app` gets the user PIN, so that
     /// applications can log in as before. The output lists each object that couldn't be imported. The tokens of SoftHSM
-    /// stay as they are. The PINs are saved in secrets.json in the home directory.
+    /// stay as they are. The PINs are saved in secrets.json in the data directory.
     Softhsm(ImportSoftHsm),
 }
 

@@ -20,12 +20,12 @@ Examples:
   strongroom join strongroom-invitation-eyJz...
   strongroom invite | ssh other strongroom join -
 
-The new machine gets the keys that decrypt the clusters, and serves one node of each. It needs a new home directory.";
+The new machine gets the keys that decrypt the clusters, and serves one node of each. It needs a new data directory.";
 
 pub(super) const STORE_HELP: &str = "\
 Examples:
   strongroom store move --to etcd://10.0.0.1,10.0.0.2,10.0.0.3 --store-ca ca.pem
-  strongroom store move --to home           back into the home directory
+  strongroom store move --to home           back into the data directory
   strongroom store accept                   after etcd was restored from a snapshot (docs/guides/several-machines.md)";
 
 /// The options that name the certificates for etcd.
@@ -78,13 +78,13 @@ pub(crate) struct Join {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum StoreCommand {
-    /// Move a running cluster to etcd, or back into the home directory
+    /// Move a running cluster to etcd, or back into the data directory
     ///
     /// Signing continues meanwhile. Changes wait until the move is complete.
     Move(MoveStore),
     /// Accept a store that is older than its commit marker, or has lost it
     ///
-    /// The daemon refuses a store that may lack acknowledged changes. For one in the home directory, `strongroom status`
+    /// The daemon refuses a store that may lack acknowledged changes. For one in the data directory, `strongroom status`
     /// says when to run this. After etcd was restored from a snapshot, run it on every machine while the daemon is stopped.
     Accept(AcceptStore),
 }
@@ -96,7 +96,7 @@ pub(crate) struct MoveStore {
     /// Name of the cluster [default: the first in client.toml]
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
-    /// etcd://HOST:PORT, or home for the home directory
+    /// etcd://HOST:PORT, or home for the data directory
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) to: String,
     #[command(flatten)]

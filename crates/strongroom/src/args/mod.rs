@@ -150,7 +150,7 @@ fn try_parse(arguments: &[OsString]) -> Result<(OutputFormat, Command), clap::Er
 
 /// Returns the output format and the command from a line that clap has accepted.
 ///
-/// As a side effect, this records the line's home directory and cluster for the commands that later messages
+/// As a side effect, this records the line's data directory and cluster for the commands that later messages
 /// suggest.
 pub(crate) fn from_matches(matches: &ArgMatches) -> Result<(OutputFormat, Command), clap::Error> {
     suggestions::set_target(matches);
@@ -198,7 +198,7 @@ pub(crate) enum Command {
     /// the token.
     #[command(after_help = probe::HELP)]
     Probe(Probe),
-    /// Stop the daemon; its home directory keeps clusters and keys
+    /// Stop the daemon; its data directory keeps clusters and keys
     Down(HomeOption),
     /// Show the daemon and its clusters
     Status(Status),
@@ -206,7 +206,7 @@ pub(crate) enum Command {
     ModulePath,
     /// Run the daemon in the foreground
     ///
-    /// Serves all clusters of the home directory until it gets SIGTERM or SIGINT. It logs to standard error;
+    /// Serves all clusters of the data directory until it gets SIGTERM or SIGINT. It logs to standard error;
     /// STRONGROOM_LOG sets the level: error, warn, info, debug or trace.
     Serve(Serve),
     /// Manage users
@@ -264,7 +264,7 @@ pub(crate) enum Command {
     /// Serve the clusters of other machines here, too
     #[command(after_help = machines::JOIN_HELP)]
     Join(Join),
-    /// Move clusters between the home directory and etcd
+    /// Move clusters between the data directory and etcd
     #[command(subcommand, after_help = machines::STORE_HELP)]
     Store(StoreCommand),
     /// Make calls and nodes fail, to test applications

@@ -100,7 +100,7 @@ pub(crate) struct Run {
     pub(crate) command: Vec<OsString>,
 }
 
-/// Rejects the global option `--home` for `run` and `explore`, which create a temporary home directory.
+/// Rejects the global option `--home` for `run` and `explore`, which create a temporary data directory.
 ///
 /// `STRONGROOM_HOME` is ignored instead of rejected, because `run` itself sets that variable for the user's
 /// program, which may call `run` again.
@@ -110,6 +110,6 @@ pub(super) fn reject_home_option(matches: &ArgMatches) -> Result<(), clap::Error
         return Ok(());
     }
 
-    let message = format!("`{name}` makes a temporary home directory; use `up --home` for one that stays");
+    let message = format!("`{name}` makes a temporary data directory; use `up --home` for one that stays");
     Err(super::command().error(ErrorKind::ArgumentConflict, message))
 }

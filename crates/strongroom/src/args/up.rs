@@ -12,7 +12,7 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   strongroom up
       cluster `default` with two nodes, officer `admin` and crypto user `app`; the generated passwords are in
-      secrets.json in the home directory, which only its owner can read
+      secrets.json in the data directory, which only its owner can read
   strongroom up --crypto-user web --crypto-user java:1234-secret
       two crypto users; the password of the first is generated
   strongroom up --seed hsm.toml

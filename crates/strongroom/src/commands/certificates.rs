@@ -82,7 +82,7 @@ pub(super) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
     Ok(warnings.iter().fold(text, Text::warning).with_json(data))
 }
 
-/// Renews a cluster certificate that the home directory's CA has issued. If the customer's CA has issued the
+/// Renews a cluster certificate that the data directory's CA has issued. If the customer's CA has issued the
 /// certificate, the command prints a certificate signing request instead.
 pub(super) fn renew(selector: &ClusterSelector, renewal: Renewal) -> Result<Output, CliError> {
     let (home, cluster) = select(&selector.home, selector.cluster.as_deref())?;

@@ -1,4 +1,4 @@
-//! `strongroom down`, which stops the daemon of a home directory.
+//! `strongroom down`, which stops the daemon of a data directory.
 
 use serde_json::json;
 
@@ -16,7 +16,7 @@ pub(crate) fn run(option: &HomeOption) -> Result<Output, CliError> {
     let message = if !was_running {
         format!("No daemon runs in {}.", path.display())
     } else if strongroom_softhsm_files::homes::is_home(path) {
-        // In SoftHSM mode, each token has its own home directory and daemon, so the message refers to the
+        // In SoftHSM mode, each token has its own data directory and daemon, so the message refers to the
         // token.
         "Stopped the token's daemon. Its keys stay.".to_owned()
     } else {

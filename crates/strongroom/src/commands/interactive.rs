@@ -59,7 +59,7 @@ pub(crate) fn run(arguments: &Interactive, printer: Printer) -> Result<Output, C
         };
         password::set_pending_line(None);
 
-        // When run as root, the command may have switched to the owner of a home directory. The shell becomes
+        // When run as root, the command may have switched to the owner of a data directory. The shell becomes
         // root again, because the history file belongs to root, and the next command may use another home.
         privileges::leave();
     }

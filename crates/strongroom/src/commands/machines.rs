@@ -1,8 +1,8 @@
 //! `strongroom invite`, `join` and `store`, which manage installations and their stores.
 //!
-//! An *installation* consists of the clusters, AWS APIs and files of one home directory, or of several
+//! An *installation* consists of the clusters, AWS APIs and files of one data directory, or of several
 //! machines that share them through etcd. A *store* is the database in which a cluster or an AWS API keeps
-//! its state, either in the home directory or in etcd.
+//! its state, either in the data directory or in etcd.
 
 use std::path::Path;
 use std::slice;
@@ -23,7 +23,7 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, paragraph};
 use crate::system::libraries;
 
-/// The value of `store move --to` that selects the home directory instead of etcd.
+/// The value of `store move --to` that selects the data directory instead of etcd.
 const HOME_KEYWORD: &str = "home";
 
 /// Creates an invitation with which another machine can join the installation.
@@ -53,7 +53,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
 
     if let Some(status) = daemon::status(&home)? {
         let message = format!(
-            "a daemon (process {}) already serves {}, and a machine joins with a new home directory: choose \
+            "a daemon (process {}) already serves {}, and a machine joins with a new data directory: choose \
              one with --home",
             status.pid,
             home.path().display()
@@ -112,7 +112,7 @@ pub(crate) fn store(command: &StoreCommand) -> Result<Output, CliError> {
     }
 }
 
-/// Moves a cluster's state from the home directory to etcd, or back.
+/// Moves a cluster's state from the data directory to etcd, or back.
 fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {
     let (home, cluster) = node::select(&arguments.home, arguments.cluster.as_deref())?;
     let to_etcd = !arguments.to.trim().eq_ignore_ascii_case(HOME_KEYWORD);
@@ -127,7 +127,7 @@ fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {
     let _lock = secrets::lock(&home)?;
     client_toml::update(&home)?;
 
-    let destination = if to_etcd { "etcd" } else { "the home directory" };
+    let destination = if to_etcd { "etcd" } else { "the data directory" };
     let text = paragraph(format!("The state of cluster {} is in {destination} now.", cluster.name));
     Ok(text.with_json(status::cluster_json(&cluster)))
 }
@@ -153,7 +153,7 @@ fn accept_store(arguments: &AcceptStore) -> Result<Output, CliError> {
         return accept_at_next_start(&home, default_cluster.as_deref(), &acknowledged_clusters(&home));
     }
 
-    // The running daemon handles a cluster that it has failed to open, or whose store is in the home
+    // The running daemon handles a cluster that it has failed to open, or whose store is in the data
     // directory. Any other cluster's store is in etcd, and is compared at the next start.
     let (_, name) = node::select(&arguments.home, arguments.cluster.as_deref())?;
     let is_unavailable =

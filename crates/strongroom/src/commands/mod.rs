@@ -99,7 +99,7 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
     }
 }
 
-/// Returns the home directory that `--home` or the environment selects. If root runs the command, the process
+/// Returns the data directory that `--home` or the environment selects. If root runs the command, the process
 /// continues with the privileges of the directory's owner.
 fn enter_home(option: &HomeOption) -> Result<Home, CliError> {
     privileges::enter(option.path())

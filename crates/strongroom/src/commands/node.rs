@@ -72,7 +72,7 @@ pub(super) fn selected_cluster(selection: &ClusterArgs) -> Result<(Home, String)
     select(&selection.home, selection.cluster.as_deref())
 }
 
-/// Enters a home directory (see [`enter_home`](super::enter_home)), and returns it together with the name of
+/// Enters a data directory (see [`enter_home`](super::enter_home)), and returns it together with the name of
 /// the selected cluster. If `cluster` is `None`, `client.toml` determines the cluster.
 pub(super) fn select(home: &HomeOption, cluster: Option<&str>) -> Result<(Home, String), CliError> {
     let home = super::enter_home(home)?;

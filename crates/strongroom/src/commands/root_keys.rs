@@ -26,7 +26,7 @@ pub(crate) fn run(command: &RootKeysCommand) -> Result<Output, CliError> {
 
 /// Reads `root.key` and `maker.key` from the directory that a `--keys` option names.
 pub(super) fn read_copies(directory: &Path) -> Result<KeyCopies, CliError> {
-    // This isn't a home directory, but its key files have the same names, so `Home` can build their paths.
+    // This isn't a data directory, but its key files have the same names, so `Home` can build their paths.
     let directory = Home::new(directory);
     Ok(KeyCopies {
         root: files::read_small(&directory.root_key())?,
@@ -62,7 +62,7 @@ fn rotate(home: &Home, key_directory: Option<&Path>, force: bool) -> Result<Outp
 
 /// Writes new random root keys to `directory`. Existing keys are never overwritten.
 fn generate(directory: &Path) -> Result<Output, CliError> {
-    // This isn't a home directory, but its key files get the same names, so `Home` can build their paths.
+    // This isn't a data directory, but its key files get the same names, so `Home` can build their paths.
     let directory = Home::new(directory);
     let paths = [directory.root_key(), directory.maker_key()];
     if let Some(path) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {

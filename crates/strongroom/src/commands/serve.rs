@@ -73,7 +73,7 @@ pub(super) fn key_source(home: &Home) -> Result<KeySource, CliError> {
     strongroom_daemon::key_source(home).map_err(serve_error)
 }
 
-/// Reads the root keys of a home directory from the same source as its daemon.
+/// Reads the root keys of a data directory from the same source as its daemon.
 pub(super) fn key_ring(home: &Home) -> Result<KeyRing, CliError> {
     Ok(KeyRing::read(home, &key_source(home)?)?)
 }

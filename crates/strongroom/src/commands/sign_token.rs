@@ -44,7 +44,7 @@ pub(super) fn approve(arguments: &Approve) -> Result<Output, CliError> {
         None => saved_key(&arguments.selector, &arguments.approver)?,
     };
 
-    // If root has read a saved key, the process has switched to the home directory's owner. Switch back,
+    // If root has read a saved key, the process has switched to the data directory's owner. Switch back,
     // because the token file belongs to the caller, and must be written with the caller's privileges.
     privileges::leave();
     sign(&arguments.token, &key, Some(&arguments.approver))

@@ -102,7 +102,7 @@ fn expand(word: &str, lookup: impl Fn(&str) -> Option<String>) -> String {
         let (name, rest) = split_variable_name(part);
         match lookup(name) {
             Some(value) => expanded.extend([&value, rest]),
-            // An unknown variable is left in place. Removing it could produce the path of another home
+            // An unknown variable is left in place. Removing it could produce the path of another data
             // directory, whose clusters and keys would then be offered.
             None => expanded.extend(["$", part]),
         }

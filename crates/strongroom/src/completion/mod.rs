@@ -55,7 +55,7 @@ struct ParseState<'a> {
     positional_count: usize,
     /// Whether all further words are positional, as after `--`.
     is_after_options: bool,
-    /// The home directory and the cluster that apply unless the line selects others.
+    /// The data directory and the cluster that apply unless the line selects others.
     defaults: &'a ClusterSelector,
 }
 
@@ -85,7 +85,7 @@ pub(crate) fn complete(
 
 /// Splits the words of a shell's command line, such as `STRONGROOM_HOME=/a strongroom key`.
 ///
-/// Returns the default selector and the arguments after the program's name. The selector's home directory
+/// Returns the default selector and the arguments after the program's name. The selector's data directory
 /// comes from the leading variable assignments, or from the environment.
 pub(crate) fn split_shell_words(words: &[String]) -> (ClusterSelector, &[String]) {
     let assignment_count = words.iter().take_while(|word| word.contains('=')).count();
@@ -242,7 +242,7 @@ impl<'a> ParseState<'a> {
         self.option_values.iter().rev().find(|(option_id, _)| *option_id == id).map(|(_, value)| *value)
     }
 
-    /// Returns the home directory and the cluster that the line selects. For a replication, that is the
+    /// Returns the data directory and the cluster that the line selects. For a replication, that is the
     /// source cluster, which has the keys and users to complete.
     fn selector(&self) -> ClusterSelector {
         let home = self.option_value("home").map(PathBuf::from).or_else(|| self.defaults.home.home.clone());

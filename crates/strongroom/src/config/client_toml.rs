@@ -1,4 +1,4 @@
-//! Keeps the home directory's `client.toml` in sync with the daemon's clusters.
+//! Keeps the data directory's `client.toml` in sync with the daemon's clusters.
 //!
 //! The file has one `[[cluster]]` table for each cluster, and the table's position is the cluster's PKCS#11
 //! slot. To keep slots stable, tables are never moved or removed. The daemon also records the slots
@@ -132,7 +132,7 @@ pub(crate) fn slot_id(cluster: &ClusterStatus, index: usize) -> u64 {
 /// Returns the path of a file with the cluster's trust anchor, and writes that file if necessary. Returns
 /// `None` if the cluster has no anchor yet.
 ///
-/// The anchor is the CA certificate with which clients verify the cluster's nodes. It's usually the home
+/// The anchor is the CA certificate with which clients verify the cluster's nodes. It's usually the data
 /// directory's own CA. Any other anchor gets a file of its own, such as a customer's CA, or the CA of a
 /// cluster that was restored from another installation's backup.
 pub(crate) fn anchor_file(home: &Home, cluster: &str) -> Result<Option<PathBuf>, CliError> {

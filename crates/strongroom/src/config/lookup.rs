@@ -12,14 +12,14 @@ use strongroom_os::places::default_home;
 use crate::args::HomeOption;
 use crate::system::privileges::{as_caller, with_callers_privileges};
 
-/// Returns the `client.toml` for the commands that control the daemon. Its directory is their home directory.
+/// Returns the `client.toml` for the commands that control the daemon. Its directory is their data directory.
 pub(crate) fn for_daemon(option: &HomeOption) -> Choice {
-    resolve(Caller::DaemonCommand, option).expect("the last step accepts any default home directory")
+    resolve(Caller::DaemonCommand, option).expect("the last step accepts any default data directory")
 }
 
 /// Returns the configuration file for the commands that manage keys and users.
 pub(crate) fn for_keys(option: &HomeOption) -> Result<Choice, ConfigError> {
-    // A default home directory that is in use stays selected even if its `client.toml` is lost. Otherwise,
+    // A default data directory that is in use stays selected even if its `client.toml` is lost. Otherwise,
     // commands would silently switch to another cluster.
     let home = Home::new(default_home());
     let is_default_home_used = home.client_config().exists()

@@ -1,5 +1,5 @@
 //! Reads and writes `secrets.json`, which has the passwords and approval keys of the users that
-//! `strongroom up` created. Only the owner of the home directory can read the file.
+//! `strongroom up` created. Only the owner of the data directory can read the file.
 //!
 //! An approval key is the private key with which an officer (a user who manages other users) approves an
 //! operation that needs a quorum.
@@ -43,7 +43,7 @@ impl DerefMut for Secrets {
 }
 
 impl Secrets {
-    /// Reads the secrets of a home directory. A missing file counts as empty, and a file that other users can
+    /// Reads the secrets of a data directory. A missing file counts as empty, and a file that other users can
     /// read is an error.
     pub(crate) fn load(home: &Home) -> Result<Self, CliError> {
         let path = home.secrets();

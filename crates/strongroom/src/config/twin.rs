@@ -1,7 +1,7 @@
 //! Installs, describes and removes a cluster's twin: the configuration that makes the cluster imitate another
 //! PKCS#11 device.
 //!
-//! A twin consists of a twin file in the home directory, which describes the device's behavior, and two
+//! A twin consists of a twin file in the data directory, which describes the device's behavior, and two
 //! settings in `client.toml`. `twin` has the file's path. `weak_defaults` lets the twin also copy the
 //! device's weaker key protection.
 
@@ -60,7 +60,7 @@ impl TwinFile {
         }))
     }
 
-    /// Copies the file into the home directory, and makes it the cluster's twin in place of any previous one.
+    /// Copies the file into the data directory, and makes it the cluster's twin in place of any previous one.
     pub(crate) fn install(&self, home: &Home, options: &NewCluster) -> Result<(), CliError> {
         let path = home.write_twin(&options.cluster, &self.name, &self.content)?;
         client_toml::edit_cluster(home, &options.cluster, |file, slot| {
@@ -120,7 +120,7 @@ pub(crate) fn warn_of_ineffective_rules(path: &Path, twin: &Twin) {
     }
 }
 
-/// Deletes a cluster's twin files from the home directory, except for `keep`.
+/// Deletes a cluster's twin files from the data directory, except for `keep`.
 fn remove_files(home: &Home, cluster: &str, keep: Option<&str>) -> Result<(), CliError> {
     for file in home.twin_files(cluster).iter().filter(|file| Some(file.as_str()) != keep) {
         let path = home.path().join(file);

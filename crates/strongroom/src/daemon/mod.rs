@@ -1,4 +1,4 @@
-//! Controls the daemon of a home directory: queries its status, starts it and stops it.
+//! Controls the daemon of a data directory: queries its status, starts it and stops it.
 
 mod service;
 mod start;
@@ -29,7 +29,7 @@ pub(crate) fn map_rejection(code: ErrorCode) -> impl FnOnce(ControlError) -> Cli
     }
 }
 
-/// Returns the status of the home directory's daemon, or `None` if no daemon is running.
+/// Returns the status of the data directory's daemon, or `None` if no daemon is running.
 pub(crate) fn status(home: &Home) -> Result<Option<Status>, CliError> {
     let mut response = call(home, ControlRequest::Status);
 

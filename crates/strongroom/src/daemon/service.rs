@@ -1,6 +1,6 @@
 //! Controls the systemd service that Strongroom's Linux packages install.
 //!
-//! The packages' home directory is [`PACKAGED_HOME`]. Its daemon always runs in this service, so that
+//! The packages' data directory is [`PACKAGED_HOME`]. Its daemon always runs in this service, so that
 //! upgrading or removing the package can find and stop the daemon.
 
 use std::ffi::OsString;
@@ -35,7 +35,7 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    /// Returns whether systemd is running, and a package has installed a service for this home directory.
+    /// Returns whether systemd is running, and a package has installed a service for this data directory.
     pub(crate) fn is_installed_for(home: &Home) -> bool {
         let is_packaged_home = match (home.path().canonicalize(), fs::canonicalize(PACKAGED_HOME)) {
             (Ok(actual), Ok(packaged)) => actual == packaged,
@@ -47,15 +47,15 @@ impl Service {
             && Path::new(UNIT_FILE).is_file()
     }
 
-    /// Returns the service of a home directory, or `None` if it has none. If a service is installed, this
+    /// Returns the service of a data directory, or `None` if it has none. If a service is installed, this
     /// fails unless root runs the command.
     pub(crate) fn for_home(home: &Home) -> Result<Option<Self>, CliError> {
         if !Self::is_installed_for(home) {
             return Ok(None);
         }
 
-        // The service is ignored if the administrator has configured it for another home directory. A masked
-        // unit doesn't reveal its home directory, so it's returned, and `start` reports the mask.
+        // The service is ignored if the administrator has configured it for another data directory. A masked
+        // unit doesn't reveal its data directory, so it's returned, and `start` reports the mask.
         let service = Self::query()?;
         if !service.uses_packaged_home() && !service.is_masked() {
             return Ok(None);
@@ -226,7 +226,7 @@ fn run_as_root(program: &str, arguments: &[&str]) -> Result<String, CliError> {
     Err(CliError::new(ErrorCode::Daemon, message))
 }
 
-/// Runs `work` as root on a separate thread. The calling thread keeps the privileges of the home directory's
+/// Runs `work` as root on a separate thread. The calling thread keeps the privileges of the data directory's
 /// owner.
 fn as_root<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, CliError> {
     process::as_root(work).map_err(|_| {

@@ -18,7 +18,7 @@ use crate::error::{CliError, ErrorCode};
 use crate::system::files::{require_utf8, write_error};
 use crate::system::privileges;
 
-/// How long the daemon may take to start. It loads all clusters of the home directory before it responds.
+/// How long the daemon may take to start. It loads all clusters of the data directory before it responds.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long the command waits before it prints that the daemon is still loading.
 const PROGRESS_MESSAGE_DELAY: Duration = Duration::from_secs(5);
@@ -75,7 +75,7 @@ enum StartOutcome<E> {
     TimedOut,
 }
 
-/// Starts the daemon, through the systemd service if the home directory has one, and then runs `work`.
+/// Starts the daemon, through the systemd service if the data directory has one, and then runs `work`.
 ///
 /// If `work` fails and the daemon has no clusters, the daemon is stopped again.
 pub(crate) fn start_and_run<T>(
@@ -86,7 +86,7 @@ pub(crate) fn start_and_run<T>(
     let Some(service) = Service::for_home(home)? else { return launch_and_run(home, options, work) };
     let status = start_service(&service, home, options)?;
 
-    // systemd has made the service's user the owner of the home directory, which root may have just created.
+    // systemd has made the service's user the owner of the data directory, which root may have just created.
     // Entering the directory again switches this command to that user.
     privileges::enter(home.path())?;
     work(status).or_else(|error| clean_up_after_failure(home, error))
@@ -103,10 +103,10 @@ pub(crate) fn launch_and_run<T>(
     work(status).or_else(|error| clean_up_after_failure(home, error))
 }
 
-/// Configures a new, temporary home directory so that its daemon hashes passwords at the lowest cost.
+/// Configures a new, temporary data directory so that its daemon hashes passwords at the lowest cost.
 ///
 /// The setting goes into the configuration file, because a command-line option would be lost on a restart,
-/// and an environment variable would also reach the daemons of other home directories.
+/// and an environment variable would also reach the daemons of other data directories.
 pub(crate) fn configure_fast_password_hashes(home: &Home) -> Result<(), CliError> {
     home.prepare()?;
 
@@ -118,7 +118,7 @@ pub(crate) fn configure_fast_password_hashes(home: &Home) -> Result<(), CliError
 
 /// Starts the daemon as a child of this process, and waits until it's ready.
 ///
-/// A temporary daemon deletes its home directory and exits when its standard input is closed, which also
+/// A temporary daemon deletes its data directory and exits when its standard input is closed, which also
 /// happens if this process dies.
 pub(crate) fn launch(
     home: &Home,
@@ -126,7 +126,7 @@ pub(crate) fn launch(
     is_temporary: bool,
 ) -> Result<(Child, Status), CliError> {
     // The daemon reports its paths as text, so it could never tell this command that it's ready. The systemd
-    // service needs no such check, because its daemon always uses the packaged home directory.
+    // service needs no such check, because its daemon always uses the packaged data directory.
     require_utf8(home.path(), ErrorCode::Home)?;
 
     home.prepare()?;
@@ -181,7 +181,7 @@ fn spawn(home: &Home, options: StartOptions, is_temporary: bool, log: &File) -> 
 
 /// Returns the exit status of the child, or `None` while it's still worth waiting for a daemon.
 ///
-/// The child also exits if another daemon has locked the home directory first, such as one that a killed
+/// The child also exits if another daemon has locked the data directory first, such as one that a killed
 /// command has left behind. That daemon may be about to become ready, so the wait continues for a while.
 fn final_exit_status(child: &mut Child, home: &Home, started: Instant) -> Option<ExitStatus> {
     let exit_status = child.try_wait().ok()??;
@@ -193,7 +193,7 @@ fn final_exit_status(child: &mut Child, home: &Home, started: Instant) -> Option
 
 /// Starts the systemd service, and waits until its daemon is ready.
 fn start_service(service: &Service, home: &Home, options: StartOptions) -> Result<Status, CliError> {
-    // A daemon may hold the home directory's lock without responding. It's either stopping, or starting, as
+    // A daemon may hold the data directory's lock without responding. It's either stopping, or starting, as
     // after a reboot. So first wait until it responds or releases the lock.
     match wait_until_ready(home, || if home.is_taken() { None } else { Some(()) })? {
         StartOutcome::Ready(status) => return Ok(status),
@@ -204,7 +204,7 @@ fn start_service(service: &Service, home: &Home, options: StartOptions) -> Resul
     let started = SystemTime::now();
     let pid = service.start(&options.arguments())?;
 
-    // This wait detects an exit by the PID. `Home::is_taken` would briefly take the home directory's lock,
+    // This wait detects an exit by the PID. `Home::is_taken` would briefly take the data directory's lock,
     // and could keep the new daemon from acquiring it.
     let outcome = wait_until_ready(home, || if pid.is_some_and(process::exists) { None } else { Some(()) })?;
     let error = match outcome {

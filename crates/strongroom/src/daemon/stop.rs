@@ -1,6 +1,6 @@
 //! Stops the daemon, and waits until its process has exited.
 //!
-//! A running daemon holds a lock on its home directory. That lock, which [`Home::is_taken`] tests, reveals
+//! A running daemon holds a lock on its data directory. That lock, which [`Home::is_taken`] tests, reveals
 //! even a daemon that doesn't respond.
 
 use std::thread;
@@ -15,12 +15,12 @@ use crate::error::{CliError, ErrorCode};
 
 /// How long the daemon may take to exit.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long to wait for the daemon's process between two checks of the home directory's lock.
+/// How long to wait for the daemon's process between two checks of the data directory's lock.
 const PROCESS_WAIT_INTERVAL: Duration = Duration::from_secs(1);
-/// The delay between two checks of the home directory's lock if there is no process to wait for.
+/// The delay between two checks of the data directory's lock if there is no process to wait for.
 const LOCK_POLL_DELAY: Duration = Duration::from_millis(50);
 
-/// Stops the daemon, and also the systemd service if the home directory has one. Returns false if no daemon
+/// Stops the daemon, and also the systemd service if the data directory has one. Returns false if no daemon
 /// was running.
 pub(crate) fn stop_with_service(home: &Home) -> Result<bool, CliError> {
     let was_running = stop(home)?;
@@ -56,7 +56,7 @@ pub(crate) fn stop(home: &Home) -> Result<bool, CliError> {
     Ok(true)
 }
 
-/// Terminates a daemon that holds the home directory's lock, but can't be reached through its control socket.
+/// Terminates a daemon that holds the data directory's lock, but can't be reached through its control socket.
 /// Returns false if there is no such daemon.
 fn terminate_lock_holder(home: &Home) -> Result<bool, CliError> {
     if !home.is_taken() {

@@ -15,11 +15,11 @@ use strongroom_text::CommandTarget;
 const MESSAGE_MEMBERS: [&str; 4] = ["cause", "message", "problem", "warnings"];
 
 thread_local! {
-    /// The home directory and the cluster of the running command.
+    /// The data directory and the cluster of the running command.
     static TARGET: RefCell<CommandTarget> = RefCell::default();
 }
 
-/// Records the home directory and the cluster that a command line selects.
+/// Records the data directory and the cluster that a command line selects.
 pub(crate) fn set_target(matches: &ArgMatches) {
     let creates_cluster = matches!(matches.subcommand_name(), Some("up" | "run" | "explore"));
 

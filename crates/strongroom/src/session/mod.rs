@@ -62,7 +62,7 @@ struct SessionState {
 }
 
 impl Session {
-    /// Creates a session for a cluster, which doesn't have to be in the home directory's `client.toml`.
+    /// Creates a session for a cluster, which doesn't have to be in the data directory's `client.toml`.
     pub(crate) fn new(home: Home, config: ClusterConfig) -> Self {
         let cluster = config.name.clone();
         let state = SessionState {
@@ -76,14 +76,14 @@ impl Session {
         Self { state: Rc::new(state) }
     }
 
-    /// Creates a session from `client.toml` without updating the file first. An update locks the home
+    /// Creates a session from `client.toml` without updating the file first. An update locks the data
     /// directory, and would deadlock a caller that already holds the lock.
     pub(crate) fn from_saved_config(home: &Home, cluster: &str) -> Result<Self, CliError> {
         let config = select_cluster(load_config(&home.client_config())?, Some(cluster))?;
         Ok(Self::new(home.clone(), config))
     }
 
-    /// Returns the home directory that the cluster belongs to.
+    /// Returns the data directory that the cluster belongs to.
     pub(crate) fn home(&self) -> &Home {
         &self.state.home
     }

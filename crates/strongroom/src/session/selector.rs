@@ -1,4 +1,4 @@
-//! Resolves `--home` and `--cluster` to a home directory and the client configuration of a cluster.
+//! Resolves `--home` and `--cluster` to a data directory and the client configuration of a cluster.
 
 use std::path::Path;
 
@@ -12,29 +12,29 @@ use crate::config::{client_toml, lookup};
 use crate::error::{CliError, ErrorCode};
 use crate::system::privileges;
 
-/// Returns the home directory and the configuration of the selected cluster.
+/// Returns the data directory and the configuration of the selected cluster.
 pub(crate) fn find_cluster(selector: &ClusterSelector) -> Result<(Home, ClusterConfig), CliError> {
     let (home, config) = find_config(selector)?;
     Ok((home, select_cluster(config, selector.cluster.as_deref())?))
 }
 
-/// Returns the home directory and the whole client configuration.
+/// Returns the data directory and the whole client configuration.
 ///
-/// If `STRONGROOM_CONFIG` names the file, its directory serves as the home directory, because it can have a
+/// If `STRONGROOM_CONFIG` names the file, its directory serves as the data directory, because it can have a
 /// `secrets.json` too.
 fn find_config(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
     if cloudhsm_cli::is_invoked() {
         return find_cloudhsm_cli_config(selector);
     }
 
-    // The search runs with the caller's own privileges instead of those of a home directory's owner, because
+    // The search runs with the caller's own privileges instead of those of a data directory's owner, because
     // the configuration can refer to files that only root can read.
     privileges::leave();
     let Choice { path, step } = lookup::for_keys(&selector.home)?;
     let config_directory = Home::of_file(&path);
 
     match step {
-        // The file is the `client.toml` of a home directory, whose daemon may have more clusters.
+        // The file is the `client.toml` of a data directory, whose daemon may have more clusters.
         Step::Argument | Step::HomeVariable | Step::HomeOfConfig | Step::DefaultHome => {
             let home = privileges::enter(config_directory.path())?;
             let config = match client_toml::load(&home, selector.cluster.as_deref())? {
@@ -60,7 +60,7 @@ fn find_config(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
     }
 }
 
-/// Reads the configuration of cloudhsm-cli. The directory of AWS's configuration files serves as the home
+/// Reads the configuration of cloudhsm-cli. The directory of AWS's configuration files serves as the data
 /// directory, although it has no daemon and no saved passwords.
 fn find_cloudhsm_cli_config(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
     let config = cloudhsm_cli::config()?;
@@ -76,7 +76,7 @@ fn find_cloudhsm_cli_config(selector: &ClusterSelector) -> Result<(Home, Config)
 pub(super) fn load_config(file: &Path) -> Result<Config, CliError> {
     if matches!(file.try_exists(), Ok(false)) {
         let home = Home::of_file(file);
-        // The inventory lists the files that a home directory must have. If it lists the missing file, that
+        // The inventory lists the files that a data directory must have. If it lists the missing file, that
         // file has been lost, so the advice is to write it again.
         let is_lost = InventoryFile::new(&home).may_list(ListedFile::ClientConfig);
         let action = if is_lost { "write it again" } else { "create a cluster" };

@@ -34,7 +34,7 @@ pub(crate) struct Grammar {
 }
 
 impl Grammar {
-    /// Creates the grammar of `strongroom interactive`. The home directory and the cluster in `selector`
+    /// Creates the grammar of `strongroom interactive`. The data directory and the cluster in `selector`
     /// become the defaults of every command, and the environment isn't read again.
     pub(crate) fn new(selector: &ClusterSelector) -> Self {
         Self { has_custom_help: true, ..Self::with_definition(CommandLine::command(), selector) }
@@ -77,7 +77,7 @@ impl Grammar {
         &self.definition
     }
 
-    /// Returns the home directory and the cluster that commands use by default.
+    /// Returns the data directory and the cluster that commands use by default.
     pub(crate) const fn selector(&self) -> &ClusterSelector {
         &self.selector
     }

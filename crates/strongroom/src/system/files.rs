@@ -1,6 +1,6 @@
 //! Reads and writes whole files, with size limits and with error messages for the user.
 //!
-//! When root runs a command, files inside the home directory are accessed as the directory's owner, and other
+//! When root runs a command, files inside the data directory are accessed as the directory's owner, and other
 //! files as root. See [`super::privileges`].
 
 use std::path::Path;

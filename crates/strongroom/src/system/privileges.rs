@@ -1,11 +1,11 @@
-//! Drops root's privileges to those of the home directory's owner.
+//! Drops root's privileges to those of the data directory's owner.
 //!
 //! The Linux packages run the daemon as a user who is trusted with the keys, but not with the machine. That
-//! user can put symbolic links into the home directory, and a command into its configuration. Root must
+//! user can put symbolic links into the data directory, and a command into its configuration. Root must
 //! neither follow those links nor run that command.
 //!
-//! Therefore commands obtain a home directory only from [`enter`], after which they have no more privileges
-//! than its owner. Access to a file outside the home directory is an explicit exception, made with
+//! Therefore commands obtain a data directory only from [`enter`], after which they have no more privileges
+//! than its owner. Access to a file outside the data directory is an explicit exception, made with
 //! [`as_caller`].
 
 use std::path::{Path, PathBuf};
@@ -16,13 +16,13 @@ use strongroom_os::{files, process};
 
 use crate::error::{CliError, ErrorCode};
 
-/// The canonical path of the home directory for which root has dropped its privileges, if there is one.
+/// The canonical path of the data directory for which root has dropped its privileges, if there is one.
 static ENTERED_HOME: Mutex<Option<PathBuf>> = Mutex::new(None);
 
-/// Returns the home directory at `path`. If root runs the command and another user owns the directory, the
+/// Returns the data directory at `path`. If root runs the command and another user owns the directory, the
 /// command continues as that user.
 ///
-/// This also repairs file modes that Kubernetes has widened, and disables flushes in a temporary home
+/// This also repairs file modes that Kubernetes has widened, and disables flushes in a temporary data
 /// directory.
 pub(crate) fn enter(path: impl AsRef<Path>) -> Result<Home, CliError> {
     let home = Home::new(path);
@@ -46,7 +46,7 @@ pub(crate) fn enter(path: impl AsRef<Path>) -> Result<Home, CliError> {
 }
 
 /// Undoes [`enter`]: makes this thread root again, on systems that allow it. Interactive mode needs this
-/// between commands, which can use different home directories.
+/// between commands, which can use different data directories.
 pub(crate) fn leave() {
     if entered_home().is_some() {
         // If this fails, the process keeps the owner's lower privileges, which is safe.
@@ -57,7 +57,7 @@ pub(crate) fn leave() {
 /// Runs `work`, which accesses a file that the user has named, with the privileges that the command started
 /// with.
 ///
-/// If `path` passes through the home directory, `work` runs as the directory's owner instead, because the
+/// If `path` passes through the data directory, `work` runs as the directory's owner instead, because the
 /// owner controls where such a path resolves to.
 pub(crate) fn as_caller<T: Send>(path: &Path, work: impl FnOnce() -> T + Send) -> T {
     let Some(home) = entered_home() else { return work() };

@@ -1,4 +1,4 @@
-//! Home directories whose sockets have long paths, or whose port files are stale.
+//! Data directories whose sockets have long paths, or whose port files are stale.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
@@ -12,7 +12,7 @@ use crate::common::{data, refusal};
 
 const UP: &str = "up --insecure-fast-password-hashes";
 
-/// A home directory whose daemon ends with the test.
+/// A data directory whose daemon ends with the test.
 struct TestHome {
     path: PathBuf,
     is_portable: bool,

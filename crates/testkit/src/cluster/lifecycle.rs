@@ -26,7 +26,7 @@ const TRACE_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_LOG_LINES: usize = 30;
 
 impl Cluster {
-    /// Creates a temporary directory with a home directory inside it, and starts a daemon there.
+    /// Creates a temporary directory with a data directory inside it, and starts a daemon there.
     #[track_caller]
     pub(super) fn create(builder: Builder) -> Self {
         report_test_name();
@@ -72,7 +72,7 @@ impl Cluster {
         assert!(wait_for_exit(self.up.pid, DOWN_TIMEOUT), "the killed daemon is still there");
     }
 
-    /// Stops the daemon with `strongroom down`, and keeps the home directory.
+    /// Stops the daemon with `strongroom down`, and keeps the data directory.
     ///
     /// # Panics
     ///
@@ -88,7 +88,7 @@ impl Cluster {
         );
     }
 
-    /// Starts the daemon again with the same home directory. A daemon that is already running keeps running.
+    /// Starts the daemon again with the same data directory. A daemon that is already running keeps running.
     ///
     /// # Panics
     ///
@@ -172,7 +172,7 @@ impl Cluster {
     /// abort the process.
     fn shut_down(&self) {
         // Prefer `strongroom down` to the known process ID, because the test may have started another daemon
-        // for this home directory.
+        // for this data directory.
         let is_stopped = catch_unwind(AssertUnwindSafe(|| self.run_down().success())).unwrap_or(false);
         if !is_stopped && let Some(pid) = Pid::from_raw(self.up.pid.cast_signed()) {
             let _ = kill_process(pid, Signal::KILL);
@@ -200,7 +200,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Creates a home directory with the files that the daemon reads at each start.
+/// Creates a data directory with the files that the daemon reads at each start.
 fn create_home(home: &Path, builder: &Builder) {
     fs::create_dir(home).expect("a new folder");
     allow_traversal(home);
@@ -230,7 +230,7 @@ fn write_private(path: &Path, content: &[u8]) {
     fs::set_permissions(path, Permissions::from_mode(0o600)).expect("permissions of a new file");
 }
 
-/// Reads the password of a cluster's officer `admin` from `file`, the home directory's `secrets.json`.
+/// Reads the password of a cluster's officer `admin` from `file`, the data directory's `secrets.json`.
 fn read_officer_password(file: &str, cluster: &str) -> String {
     let content = fs::read(file).unwrap_or_else(|error| panic!("{file} can't be read: {error}"));
     let secrets: Value = serde_json::from_slice(&content).expect("JSON in secrets.json");

@@ -81,7 +81,7 @@ _active: list[Cluster] = []
 
 
 class Cluster:
-    """A cluster with its own daemon and home directory, from ``with Cluster() as cluster`` until the end of the block.
+    """A cluster with its own daemon and data directory, from ``with Cluster() as cluster`` until the end of the block.
 
     It also ends if this process dies. All methods wait for a limited time, and raise StrongroomError if they fail.
     In the methods for nodes, ``cluster`` names another cluster of the same daemon, such as ``aws-kms``.
@@ -236,7 +236,7 @@ class Cluster:
 
     @property
     def home(self) -> str:
-        """The daemon's home directory."""
+        """The daemon's data directory."""
         return str(self._data["home"])
 
     @property

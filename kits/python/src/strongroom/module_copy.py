@@ -19,7 +19,7 @@ _FILE_STEM = "strongroom-bound"
 
 
 class ModuleCopy:
-    """The copy in a cluster's home directory. Most tests need none, so its first use creates it."""
+    """The copy in a cluster's data directory. Most tests need none, so its first use creates it."""
 
     def __init__(self, module: str, home: str) -> None:
         self._module = module

@@ -1,4 +1,4 @@
-//! The certificate authorities (CAs) in the home directory. Two are the roots of the emulated hardware. The
+//! The certificate authorities (CAs) in the data directory. Two are the roots of the emulated hardware. The
 //! third acts as the customer's CA, and also certifies the AWS APIs for HTTPS.
 //!
 //! Each CA is created on first use, and is then listed in the inventory of files that must exist. A listed CA
@@ -24,7 +24,7 @@ const KINDS: [AuthorityKind; 3] =
 /// The permission bits that a key file must not have: any access by the group or by others.
 const FORBIDDEN_MODE_BITS: u32 = 0o077;
 
-/// The CAs of a home directory. Each has a certificate file for users to install, and beside it a key file
+/// The CAs of a data directory. Each has a certificate file for users to install, and beside it a key file
 /// that is encrypted under the root key.
 pub(crate) struct Authorities {
     home: Home,

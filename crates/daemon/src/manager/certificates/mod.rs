@@ -1,7 +1,7 @@
-//! Reads, installs and renews the certificates of clusters. The submodules manage the home directory's
+//! Reads, installs and renews the certificates of clusters. The submodules manage the data directory's
 //! certificate authorities (CAs), and collect the expiry dates of all certificates.
 //!
-//! A cluster is certified either by the home directory's CA, or by the customer's own CA, which signs the
+//! A cluster is certified either by the data directory's CA, or by the customer's own CA, which signs the
 //! cluster's certificate signing request (CSR). Installing that first certificate *initializes* the cluster.
 
 pub(crate) mod authorities;
@@ -21,7 +21,7 @@ use crate::manager::{ClusterManager, ManagerError};
 impl ClusterManager {
     /// Returns a cluster's certificates. Until the customer initializes the cluster, the result includes the
     /// hardware roots. Afterward, it includes the CSR for the cluster's next certificate. A cluster that the
-    /// home directory's CA certifies has neither.
+    /// data directory's CA certifies has neither.
     ///
     /// # Errors
     ///
@@ -105,7 +105,7 @@ impl ClusterManager {
         self.certificates(cluster)
     }
 
-    /// Renews each certificate that the home directory's CA has signed and that expires within a year.
+    /// Renews each certificate that the data directory's CA has signed and that expires within a year.
     /// Failures are logged.
     ///
     /// `now` is in seconds since 1970. It must not be ahead of the clients' clocks, or clients would reject

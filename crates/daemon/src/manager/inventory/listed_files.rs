@@ -80,7 +80,7 @@ impl ClusterManager {
         inventory.files.iter().filter_map(|file| Some((*file, self.loss_of(*file, &inventory)?))).collect()
     }
 
-    /// Returns the cluster's name and the file's path for each twin whose file belongs in the home directory,
+    /// Returns the cluster's name and the file's path for each twin whose file belongs in the data directory,
     /// but can't be read.
     pub(crate) fn lost_twins(&self) -> Vec<(String, PathBuf)> {
         let twins = self.configured_clusters().filter_map(|cluster| Some((cluster.name, cluster.twin?)));
@@ -120,7 +120,7 @@ impl ClusterManager {
             .any(|(name, listed)| listed.has_saved_passwords && saved.get(name).is_none())
     }
 
-    /// Returns whether the daemon depends on a file. It depends on all listed files, except on the home
+    /// Returns whether the daemon depends on a file. It depends on all listed files, except on the data
     /// directory's `config.toml` if it was started with another configuration file.
     fn is_in_use(&self, file: ListedFile) -> bool {
         file != ListedFile::DaemonConfig || self.config_file == self.home.config()
@@ -180,7 +180,7 @@ pub(crate) fn is_intact_twin(path: &Path) -> bool {
     path.metadata().is_ok_and(|metadata| metadata.len() > 0) && Answers::read(path).is_ok()
 }
 
-/// Returns the name that a twin's file has in backup archives, or `None` if the file is outside the home
+/// Returns the name that a twin's file has in backup archives, or `None` if the file is outside the data
 /// directory.
 pub(crate) fn twin_name<'a>(home: &Home, path: &'a Path) -> Option<&'a str> {
     let name = path.strip_prefix(home.path()).ok()?.to_str()?;

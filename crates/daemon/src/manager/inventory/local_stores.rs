@@ -1,4 +1,4 @@
-//! Tracks the revisions of the stores in the home directory. Each store belongs to a [`Part`]: a cluster, or
+//! Tracks the revisions of the stores in the data directory. Each store belongs to a [`Part`]: a cluster, or
 //! the records of an AWS API.
 //!
 //! A store's commit marker holds its last acknowledged revision, but the marker can be rolled back together
@@ -54,7 +54,7 @@ impl LocalStores {
         self.watches.lock().remove(part);
     }
 
-    /// Returns the serial number that the store of a cluster in the home directory must have, if it's known.
+    /// Returns the serial number that the store of a cluster in the data directory must have, if it's known.
     pub(in crate::manager) fn listed_serial(&self, name: &str) -> Option<String> {
         // `get` returns a copy of the inventory, so `remove` only takes the entry out of that copy.
         self.inventory.get().clusters.remove(name).filter(|listed| !listed.is_shared)?.serial

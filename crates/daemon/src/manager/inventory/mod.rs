@@ -41,8 +41,8 @@ impl ClusterManager {
 
     /// Updates the inventory's entries that change often, such as the revisions of stores.
     pub(crate) fn update_inventory(&self) {
-        // Write nothing if the home directory was deleted, because its path may belong to another daemon's
-        // home directory by now.
+        // Write nothing if the data directory was deleted, because its path may belong to another daemon's
+        // data directory by now.
         if !self.has_home() {
             return;
         }

@@ -186,7 +186,7 @@ impl ClusterManager {
         Ok(self.clusters.get(cluster)?.cluster().set_cloudhsm_options(cloudhsm_options)?)
     }
 
-    /// Returns the backups in the home directory.
+    /// Returns the backups in the data directory.
     pub(crate) fn backups(&self) -> &Arc<Backups> {
         &self.backups
     }

@@ -91,7 +91,7 @@ impl ClusterManager {
         }
     }
 
-    /// Handles the unavailable clusters that are neither in etcd nor in the home directory. A cluster that
+    /// Handles the unavailable clusters that are neither in etcd nor in the data directory. A cluster that
     /// was deleted on purpose is removed from the inventory. Any other cluster remains listed, and counts as
     /// lost.
     pub(in crate::manager) fn remove_deleted_clusters(&self, stores: &SharedStores, in_etcd: &[String]) {
@@ -201,7 +201,7 @@ impl ClusterManager {
     }
 
     /// Opens and serves a cluster in etcd. Does nothing if the cluster is already served, the daemon is
-    /// stopping, or an unavailable cluster in the home directory has the same name.
+    /// stopping, or an unavailable cluster in the data directory has the same name.
     pub(crate) fn serve_shared(&self, stores: &SharedStores, name: &str) -> Attempt {
         let Ok(mut reservation) = self.clusters.reserve_or_take_over(name) else { return Attempt::Done };
         if reservation.replaces_unavailable() && self.has_local_store(name) {
@@ -250,7 +250,7 @@ impl ClusterManager {
         fate != Fate::Missing || self.backups.shows_deletion(name)
     }
 
-    /// Returns whether the home directory has files of a cluster's store.
+    /// Returns whether the data directory has files of a cluster's store.
     pub(in crate::manager) fn has_local_store(&self, name: &str) -> bool {
         self.home.cluster(name).exists() || self.home.commit_marker(name).exists()
     }

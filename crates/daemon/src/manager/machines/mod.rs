@@ -1,5 +1,5 @@
 //! Manages *shared* clusters, which are stored in etcd so that several machines can serve them together. This
-//! file opens them, moves them between etcd and the home directory, and invites machines. `following.rs`
+//! file opens them, moves them between etcd and the data directory, and invites machines. `following.rs`
 //! follows the changes of the other machines.
 
 pub(super) mod following;
@@ -133,7 +133,7 @@ pub(crate) fn open_shared(
     Ok(Opened::Cluster(Box::new(cluster)))
 }
 
-/// Finishes or rolls back each interrupted move that has left a cluster both in etcd and in the home
+/// Finishes or rolls back each interrupted move that has left a cluster both in etcd and in the data
 /// directory. Returns the names of the clusters to serve from etcd.
 pub(super) fn finish_moves(
     home: &Home,
@@ -156,7 +156,7 @@ enum Location {
     Etcd,
 }
 
-/// Decides from where to serve a cluster that is both in etcd and in the home directory. If an interrupted
+/// Decides from where to serve a cluster that is both in etcd and in the data directory. If an interrupted
 /// move has left the two copies, deletes the copy that isn't served.
 fn finish_move(
     home: &Home,
@@ -233,7 +233,7 @@ impl ClusterManager {
     ///
     /// # Errors
     ///
-    /// [`ManagerError`] if etcd can't be used, or the home directory uses a different etcd. Nothing is
+    /// [`ManagerError`] if etcd can't be used, or the data directory uses a different etcd. Nothing is
     /// changed in that case.
     pub fn use_etcd(&self, settings: &StoreSettings) -> Result<(), ManagerError> {
         let mut stores = self.stores.write();
@@ -285,7 +285,7 @@ impl ClusterManager {
         Ok(self.require_stores()?.invite()?)
     }
 
-    /// Moves a cluster to etcd, or back into the home directory, while its nodes keep serving. Returns the
+    /// Moves a cluster to etcd, or back into the data directory, while its nodes keep serving. Returns the
     /// cluster's new status.
     ///
     /// # Errors
@@ -306,7 +306,7 @@ impl ClusterManager {
         self.add_cluster_to_inventory(&service);
         moved.map_err(|error| ManagerError::NotMoved(name.to_owned(), Box::new(error)))?;
 
-        tracing::info!("moved cluster {name} to {}", if to_etcd { "etcd" } else { "the home directory" });
+        tracing::info!("moved cluster {name} to {}", if to_etcd { "etcd" } else { "the data directory" });
         Ok(service.status())
     }
 

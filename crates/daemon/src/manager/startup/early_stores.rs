@@ -15,7 +15,7 @@ type Opening = JoinHandle<Result<SledStore, StoreError>>;
 pub(crate) struct EarlyStores(Mutex<Vec<(AwsApi, Opening)>>);
 
 impl EarlyStores {
-    /// Starts opening the stores that can be large. The caller must have locked the home directory.
+    /// Starts opening the stores that can be large. The caller must have locked the data directory.
     pub(in crate::manager) fn open(home: &Home) -> Self {
         let mut openings = Vec::new();
         for api in [AwsApi::Kms, AwsApi::PrivateCa] {

@@ -1,4 +1,4 @@
-//! Starts the manager: locks the home directory, finishes interrupted work, and opens and serves the
+//! Starts the manager: locks the data directory, finishes interrupted work, and opens and serves the
 //! clusters. The submodules open individual clusters and stores, during startup or later.
 
 pub(super) mod early_stores;
@@ -50,7 +50,7 @@ pub(crate) struct StartOptions {
 /// The components of a manager that is still starting.
 ///
 /// The fields are in the reverse order of their creation. After an error they are dropped in that order, so
-/// the stores are closed before the home directory is unlocked.
+/// the stores are closed before the data directory is unlocked.
 struct Startup<'a> {
     early_stores: EarlyStores,
     service_certificates: ServiceCertificates,
@@ -69,7 +69,7 @@ struct Startup<'a> {
 }
 
 impl ClusterManager {
-    /// Locks a home directory, opens its clusters, and serves them.
+    /// Locks a data directory, opens its clusters, and serves them.
     ///
     /// # Errors
     ///
@@ -139,7 +139,7 @@ impl ClusterManager {
 }
 
 impl<'a> Startup<'a> {
-    /// Locks the home directory, loads the root keys, the backups and the inventory, and finishes interrupted
+    /// Locks the data directory, loads the root keys, the backups and the inventory, and finishes interrupted
     /// deletions.
     fn new(
         home: &'a Home,
@@ -158,7 +158,7 @@ impl<'a> Startup<'a> {
         deletion::finish_all(home)?;
         backups.load_inventory();
 
-        // Raise the home directory's format version as late as possible, because older versions of Strongroom
+        // Raise the data directory's format version as late as possible, because older versions of Strongroom
         // can't read the directory afterward. It must be raised before the clusters open, though, because
         // opening a cluster writes to its store.
         home.raise_format()?;
@@ -181,7 +181,7 @@ impl<'a> Startup<'a> {
         })
     }
 
-    /// Connects to etcd, if the home directory uses it, and opens the clusters there.
+    /// Connects to etcd, if the data directory uses it, and opens the clusters there.
     fn open_shared_clusters(&mut self) -> Result<(), StartError> {
         let home = self.home;
         let keys = &self.keys;
@@ -209,7 +209,7 @@ impl<'a> Startup<'a> {
         Ok(())
     }
 
-    /// Opens the clusters in the home directory.
+    /// Opens the clusters in the data directory.
     fn open_local_clusters(&mut self) -> Result<(), StartError> {
         let Self { home, keys, local_stores, disk_space, clocks, hash_cost, opened, .. } = self;
         let names = cluster_names(home)?;

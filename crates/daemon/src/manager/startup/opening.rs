@@ -1,4 +1,4 @@
-//! Opens the clusters in the home directory. A corrupt cluster becomes unavailable, and doesn't keep the
+//! Opens the clusters in the data directory. A corrupt cluster becomes unavailable, and doesn't keep the
 //! other clusters from being served.
 
 use std::fs;
@@ -76,7 +76,7 @@ impl Opened {
     }
 }
 
-/// The names of the clusters in the home directory.
+/// The names of the clusters in the data directory.
 pub(crate) struct ClusterNames {
     /// The clusters that have a directory.
     pub(crate) present: Vec<String>,
@@ -85,7 +85,7 @@ pub(crate) struct ClusterNames {
     pub(crate) missing: Vec<String>,
 }
 
-/// Opens a cluster in the home directory. Fails only if another process has locked the cluster's store; other
+/// Opens a cluster in the data directory. Fails only if another process has locked the cluster's store; other
 /// errors make the cluster unavailable.
 pub(crate) fn open(
     home: &Home,
@@ -228,7 +228,7 @@ pub(in crate::manager) fn start_service(
     Ok(service)
 }
 
-/// Returns the names of all clusters in the home directory.
+/// Returns the names of all clusters in the data directory.
 pub(crate) fn cluster_names(home: &Home) -> Result<ClusterNames, HomeError> {
     let dir = home.clusters();
     let read_error = |error| HomeError::io("read", &dir, error);

@@ -38,7 +38,7 @@ impl ClusterManager {
         }
     }
 
-    /// Tries again to open an unavailable cluster in the home directory. If opening fails, the call still
+    /// Tries again to open an unavailable cluster in the data directory. If opening fails, the call still
     /// succeeds, and the cluster remains unavailable with the new error.
     pub(crate) fn reopen(&self, name: &str) -> Result<(), ManagerError> {
         let mut reservation = self.clusters.reserve_or_take_over(name)?;
@@ -61,7 +61,7 @@ impl ClusterManager {
         Ok(())
     }
 
-    /// Serves a cluster whose store is at `path`, outside the home directory, as a token's store is in
+    /// Serves a cluster whose store is at `path`, outside the data directory, as a token's store is in
     /// SoftHSM mode. `open` opens or creates the cluster.
     pub(crate) fn serve_external<E: From<ManagerError>>(
         &self,

@@ -1,4 +1,4 @@
-//! Finds the problems of the home directory's `client.toml`. A file that is missing or can't be parsed is
+//! Finds the problems of the data directory's `client.toml`. A file that is missing or can't be parsed is
 //! reported by `recovery/consistency/inventory.rs` instead.
 
 use std::path::Path;

@@ -12,7 +12,7 @@ use super::neutralize_commands;
 use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 
-/// Reports each token label that is used by several of the clusters in the home directory's `client.toml`.
+/// Reports each token label that is used by several of the clusters in the data directory's `client.toml`.
 pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let configured: Vec<_> = manager.configured_clusters().map(|cluster| cluster.name).collect();
     let mut by_label = BTreeMap::<_, Vec<&str>>::new();

@@ -12,7 +12,7 @@ use crate::manager::ClusterManager;
 use crate::manager::inventory::listed_files::{Loss, describe_corruption, twin_name};
 use crate::manager::unavailable::{restore_command, restore_file_command, restore_or_give_up};
 
-pub(super) const UNUSABLE_CA: &str = "A CA of the home directory can't be used";
+pub(super) const UNUSABLE_CA: &str = "A CA of the data directory can't be used";
 
 /// Reports stores, files and backups that have disappeared or are corrupt. Also warns if the inventory itself
 /// was lost and had to be rebuilt.

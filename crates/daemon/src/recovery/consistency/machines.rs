@@ -34,11 +34,11 @@ fn name_conflict(
     others: &BTreeSet<DaemonId>,
 ) -> Option<Problem> {
     let name = cluster.name();
-    let here = if cluster.is_shared() { "etcd" } else { "its home directory" };
+    let here = if cluster.is_shared() { "etcd" } else { "its data directory" };
     let elsewhere = match layout.with_local_cluster(name, others).first() {
         // Replace backticks, so that no part of a host name looks like a command to run.
         Some(other) => {
-            format!("the machine {} has another in its home directory", other.host.replace('`', "'"))
+            format!("the machine {} has another in its data directory", other.host.replace('`', "'"))
         }
         None if !cluster.is_shared() && stores.has_foreign_cluster(name) => "etcd has another".to_owned(),
         None => return None,

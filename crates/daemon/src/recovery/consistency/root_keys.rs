@@ -1,5 +1,5 @@
 //! Finds the problems of the root keys (`root.key` and `maker.key`), which encrypt all clusters and backups.
-//! Also checks the home directory's CAs, whose key files the root keys encrypt too.
+//! Also checks the data directory's CAs, whose key files the root keys encrypt too.
 
 use std::fs;
 
@@ -63,7 +63,7 @@ fn unreadable_backups(manager: &ClusterManager) -> Option<Problem> {
     Some(Problem::of_daemon(Severity::Warning, text, hint))
 }
 
-/// Warns if key files remain in the home directory, although the root keys come from an external source.
+/// Warns if key files remain in the data directory, although the root keys come from an external source.
 fn copies_of_external_keys(manager: &ClusterManager) -> Option<Problem> {
     let source = manager.key_source();
     let home = manager.home();
@@ -78,7 +78,7 @@ fn copies_of_external_keys(manager: &ClusterManager) -> Option<Problem> {
     Some(Problem::of_daemon(Severity::Warning, KEYS_WITH_DATA, hint))
 }
 
-/// Warns if the home directory's key files are symbolic links, but a directory in `replaced/` has real copies
+/// Warns if the data directory's key files are symbolic links, but a directory in `replaced/` has real copies
 /// of the keys. Earlier versions of the daemon made such copies.
 fn copies_of_linked_keys(manager: &ClusterManager) -> Option<Problem> {
     let home = manager.home();

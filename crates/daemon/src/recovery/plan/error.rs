@@ -45,7 +45,7 @@ pub enum RestorePlanError {
     /// The restore would overwrite data, or replace the root keys that the data needs. Holds a description of
     /// that data, or the ID of a backup.
     #[error(
-        "this home directory has {0}, which isn't from the backup, and a restore never overwrites data: restore into a \
+        "this data directory has {0}, which isn't from the backup, and a restore never overwrites data: restore into a \
          new directory with --home, or restore one cluster with --name. Nothing was changed"
     )]
     OtherData(String),
@@ -56,7 +56,7 @@ pub enum RestorePlanError {
     )]
     NeedsReplace(String),
     #[error(
-        "this home directory uses etcd with other root keys than the backup: restore into a new directory with --home, \
+        "this data directory uses etcd with other root keys than the backup: restore into a new directory with --home, \
          then run `strongroom store move`. Nothing was changed"
     )]
     OtherKeysInEtcd,
@@ -67,7 +67,7 @@ pub enum RestorePlanError {
     /// A restored cluster would have an invalid name, label or list of nodes. Holds the whole message.
     #[error("{0}")]
     InvalidOptions(String),
-    /// The home directory's disk has too little free space. `needed` and `free` are in bytes.
+    /// The data directory's disk has too little free space. `needed` and `free` are in bytes.
     #[error(
         "the restore needs {} MiB in {}, and {} MiB are free: free some space, and run the command again. Nothing was \
          changed", needed >> 20, home.display(), free >> 20

@@ -20,7 +20,7 @@ pub(in crate::recovery) struct FilePlan {
     /// The CAs, `client.toml` and `secrets.json`.
     pub(in crate::recovery) listed: BTreeMap<ListedFile, Blob>,
     /// The files that describe the devices which clusters imitate (*twins*), keyed by their paths relative to
-    /// the home directory.
+    /// the data directory.
     pub(in crate::recovery) twins: BTreeMap<String, Blob>,
     /// `config.toml`.
     pub(in crate::recovery) config: Option<Blob>,
@@ -52,7 +52,7 @@ impl<'a> Planner<'a> {
         files
     }
 
-    /// Returns the content of a file that exists in the home directory. Returns `None` if the restore will
+    /// Returns the content of a file that exists in the data directory. Returns `None` if the restore will
     /// move the file away, which it does when it replaces the root keys of the whole installation.
     pub(super) fn existing_file(self, plan: &Plan, file: ListedFile) -> Option<&'a Blob> {
         if plan.keys == KeyStep::Adopt && !plan.is_single {

@@ -54,7 +54,7 @@ pub(super) struct Plan {
     pub(super) skipped: Vec<(String, Skip)>,
 }
 
-/// What happens to the root keys of the home directory.
+/// What happens to the root keys of the data directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum KeyStep {
     #[default]

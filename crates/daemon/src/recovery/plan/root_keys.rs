@@ -1,4 +1,4 @@
-//! Decides which root keys the home directory has after a restore.
+//! Decides which root keys the data directory has after a restore.
 //!
 //! The root keys encrypt all clusters and backups. A backup of this installation can only add previous keys
 //! to its key ring (a *merge*). A backup of another installation replaces the keys (an *adoption*), provided

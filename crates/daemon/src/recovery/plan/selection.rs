@@ -200,7 +200,7 @@ impl Planner<'_> {
         let with_data =
             self.archive.apis.iter().filter(|(_, records)| **records == BackedUpRecords::WithData);
         inventory.apis.extend(with_data.map(|(api, _)| *api));
-        // The inventory lists only the APIs whose records are in the home directory.
+        // The inventory lists only the APIs whose records are in the data directory.
         if self.home.uses_etcd {
             inventory.apis.clear();
         }

@@ -62,7 +62,7 @@ pub(super) fn filter_client_config(content: &Blob, clusters: &[String], sockets:
         file.remove_other_keys().iter().map(|key| strongroom_text::abbreviate(key)).collect();
     let names = file.slots();
 
-    // Find the socket directories of the home directory that was backed up. The loop below redirects sockets
+    // Find the socket directories of the data directory that was backed up. The loop below redirects sockets
     // in these directories without a warning. That includes the sockets of a deleted cluster, whose entry
     // remains in `client.toml` so that the later PKCS#11 slots don't shift.
     let in_archive = names.iter().enumerate().filter(|(_, name)| clusters.contains(name));

@@ -16,7 +16,7 @@ use crate::args;
 const PAGES: [(&str, &str); 22] = [
     ("audit", "reference/audit-log.md"),
     ("backup", "guides/backups.md"),
-    ("clock", "reference/troubles.md#a-jump-of-the-clock"),
+    ("clock", "reference/problems.md#a-jump-of-the-clock"),
     ("root-keys", "guides/root-keys.md"),
     ("cloudhsm", "guides/cloudhsm-scripts.md"),
     ("cluster", "guides/cluster-certificates.md"),

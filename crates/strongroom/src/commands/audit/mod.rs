@@ -41,7 +41,7 @@ pub(crate) fn run(command: &AuditCommand, printer: Printer) -> Result<Output, Cl
     }
 }
 
-/// The audit logs of one cluster in a home directory.
+/// The audit logs of one cluster in a data directory.
 struct LogLocation {
     home: Home,
     cluster: String,

@@ -53,7 +53,7 @@ enum LogError {
     Missing { cluster: String, node: u16, path: PathBuf },
 }
 
-/// Verifies the logs of the selected cluster, or of all clusters in the home directory.
+/// Verifies the logs of the selected cluster, or of all clusters in the data directory.
 ///
 /// The logs must include the last records that the daemon reports, if it's running, and the last records of
 /// the export at `since`, if one is given. `from` is the sequence number at which the verification starts.
@@ -92,7 +92,7 @@ pub(super) fn verify_logs(
         }
     }
 
-    // The anchors that remain belong to exported logs that weren't found in the home directory.
+    // The anchors that remain belong to exported logs that weren't found in the data directory.
     let has_any_match = unmatched_anchors.len() < exported_log_count;
     for hsm in unmatched_anchors.keys() {
         if is_log_expected(hsm, selection, &logs, has_any_match) {
@@ -103,7 +103,7 @@ pub(super) fn verify_logs(
     summarize(&logs, &problems, daemon_heads.is_some())
 }
 
-/// Verifies an export by itself, without comparing it with the logs in the home directory.
+/// Verifies an export by itself, without comparing it with the logs in the data directory.
 pub(super) fn verify_export(home: &Home, export: &Path, from: u64) -> Result<Output, CliError> {
     let reports = export_reports(&chain_key(home)?, export, from)?;
     let logs: Vec<_> = reports.into_iter().map(|report| VerifiedLog { cluster: None, report }).collect();
@@ -121,7 +121,7 @@ pub(super) fn query_heads(home: &Home) -> Result<Option<Vec<AuditHead>>, CliErro
     }
 }
 
-/// Returns the key that authenticates the audit records of a home directory.
+/// Returns the key that authenticates the audit records of a data directory.
 fn chain_key(home: &Home) -> Result<ChainKey, CliError> {
     // The daemon is tried first, because it may be the only process with access to the root keys.
     if let Ok(bytes) = call(home, ControlRequest::AuditKey) {
@@ -130,7 +130,7 @@ fn chain_key(home: &Home) -> Result<ChainKey, CliError> {
 
     let keys = serve::key_ring(home).map_err(|error| {
         let message = format!(
-            "{}. The audit log can only be checked with the root key of its home directory",
+            "{}. The audit log can only be checked with the root key of its data directory",
             error.message()
         );
         CliError::new(ErrorCode::Home, message)
@@ -154,7 +154,7 @@ fn read_export_anchors(key: &ChainKey, export: &Path, from: u64) -> Result<Expor
     Ok(reports.into_iter().filter_map(|report| Some((report.hsm, report.last?))).collect())
 }
 
-/// Returns the log locations of all clusters that the home directory or the daemon knows. If `node` is given,
+/// Returns the log locations of all clusters that the data directory or the daemon knows. If `node` is given,
 /// clusters without that node are skipped.
 fn all_locations(
     home: &Home,

@@ -1,6 +1,6 @@
 //! `strongroom backup`, which creates, lists, verifies, copies, deletes and restores backups.
 //!
-//! A backup covers either one cluster or the whole *installation*, which is everything in a home directory.
+//! A backup covers either one cluster or the whole *installation*, which is everything in a data directory.
 //! An installation consists of *parts* that can be restored independently: each cluster, the records of each
 //! AWS API, and the configuration files. The file that holds a backup is its *archive*.
 //!
@@ -133,7 +133,7 @@ fn list(home: &Home, cluster: Option<&str>) -> Result<Output, CliError> {
 fn verify(home: &Home, selection: &BackupSelector) -> Result<Output, CliError> {
     let mut input = BackupInput::open(selection)?;
 
-    // With both an archive file and its root keys, nothing is needed from the home directory or the daemon.
+    // With both an archive file and its root keys, nothing is needed from the data directory or the daemon.
     let is_self_contained = selection.file.is_some() && input.keys.is_some();
     let backup = if is_self_contained || daemon::status(home)?.is_none() {
         verify_without_daemon(home, selection, input.keys.as_ref())?
@@ -161,8 +161,8 @@ fn verify_without_daemon(
     as_caller(&path, || verify_file(&path, &keys)).map_err(backup_error)
 }
 
-/// Returns the path of the selected archive: the value of `--file`, or the file of `--id` in the home
-/// directory. Returns `None` if the home directory has no archive with that ID.
+/// Returns the path of the selected archive: the value of `--file`, or the file of `--id` in the data
+/// directory. Returns `None` if the data directory has no archive with that ID.
 fn local_archive(home: &Home, selection: &BackupSelector) -> Option<PathBuf> {
     if let Some(file) = &selection.file {
         return Some(file.clone());
@@ -208,7 +208,7 @@ fn send(home: &Home, request: BackupRequest) -> Result<BackupInfo, CliError> {
     call(home, ControlRequest::Backup(request)).map_err(map_rejection(ErrorCode::Backup))
 }
 
-/// Returns the root keys that decrypt an archive: the keys from `--keys`, or else the home directory's.
+/// Returns the root keys that decrypt an archive: the keys from `--keys`, or else the data directory's.
 fn key_ring(home: &Home, keys: Option<&KeyCopies>) -> Result<KeyRing, CliError> {
     let Some(keys) = keys else {
         return super::serve::key_ring(home)

@@ -1,5 +1,5 @@
 //! `strongroom backup restore`, which restores a single cluster with `--name`, and otherwise the
-//! installation (everything in a home directory) or some of its [`Part`]s.
+//! installation (everything in a data directory) or some of its [`Part`]s.
 //!
 //! The daemon plans and performs the restore. The command starts the daemon if necessary, writes
 //! `client.toml` and `secrets.json`, and restarts the daemon if its configuration has changed.
@@ -105,7 +105,7 @@ impl Restorer<'_> {
         Ok(restore_text::describe_cluster(home, module, &restored, cluster, slot))
     }
 
-    /// Returns what the restore would do. A dry run never creates a home directory, and stops the daemon
+    /// Returns what the restore would do. A dry run never creates a data directory, and stops the daemon
     /// again if it had to start it.
     fn dry_run(&mut self) -> Result<Restored, CliError> {
         let home = self.home;
@@ -133,7 +133,7 @@ impl Restorer<'_> {
         Ok(planned)
     }
 
-    /// Plans a restore into a new home directory in this process, because starting a daemon would create the
+    /// Plans a restore into a new data directory in this process, because starting a daemon would create the
     /// directory.
     fn dry_run_without_daemon(&self) -> Result<Restored, CliError> {
         let Self { home, options, .. } = *self;
@@ -240,14 +240,14 @@ fn is_missing_or_empty(directory: &Path) -> bool {
     directory.read_dir().map_or(true, |mut entries| entries.next().is_none())
 }
 
-/// Fails if starting the daemon would upgrade the home directory's format, which a dry run must not cause.
+/// Fails if starting the daemon would upgrade the data directory's format, which a dry run must not cause.
 fn check_no_upgrade_needed(home: &Home) -> Result<(), CliError> {
     if !home.needs_upgrade()? {
         return Ok(());
     }
 
     let message = format!(
-        "a dry run needs the daemon, whose start would upgrade the home directory so that earlier versions \
+        "a dry run needs the daemon, whose start would upgrade the data directory so that earlier versions \
          can't read it. To upgrade, run `{}`, then this command again",
         CommandTarget::of_home(home.path()).command("up")
     );

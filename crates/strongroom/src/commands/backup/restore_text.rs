@@ -118,7 +118,7 @@ fn check_restores_anything(restored: &Restored) -> Result<(), CliError> {
     Err(CliError::new(ErrorCode::ClusterExists, format!("{message}{details}")))
 }
 
-/// Returns advice if the home directory's root keys differ from the backup's, and otherwise the empty string.
+/// Returns advice if the data directory's root keys differ from the backup's, and otherwise the empty string.
 /// The advice starts with a period, because callers append it to a message that has no final period.
 fn root_keys_advice(home: &Home, restored: &Restored) -> String {
     if !restored.has_other_keys {
@@ -126,7 +126,7 @@ fn root_keys_advice(home: &Home, restored: &Restored) -> String {
     }
 
     format!(
-        ". This home directory has other root keys than the backup: store copies of {} and {} in a \
+        ". This data directory has other root keys than the backup: store copies of {} and {} in a \
          directory of their own, because new backups need them",
         home.root_key().display(),
         home.maker_key().display()

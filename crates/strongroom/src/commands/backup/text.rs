@@ -1,6 +1,6 @@
 //! Describes backups as text and as JSON, for all subcommands of `backup` except `restore`.
 //!
-//! A backup covers either one cluster or an *installation*, which is everything in a home directory. Its
+//! A backup covers either one cluster or an *installation*, which is everything in a data directory. Its
 //! *parts* are the clusters, the records of each AWS API, and the configuration files.
 
 use serde_json::{Map, Value, json};

@@ -20,11 +20,11 @@ use crate::daemon;
 use crate::error::{CliError, ErrorCode};
 use crate::system::privileges::as_caller;
 
-/// The disk space that must remain free after an archive has been copied into the home directory.
+/// The disk space that must remain free after an archive has been copied into the data directory.
 const MIN_FREE_BYTES: u64 = 1024 * 1024;
 
 /// The backup and the root keys that the command line names. The files are opened with the privileges of the
-/// user who ran the command, rather than those of the home directory's owner.
+/// user who ran the command, rather than those of the data directory's owner.
 ///
 /// Exactly one of `id` and `file` is set, because clap requires either `--id` or `--file`.
 pub(super) struct BackupInput {
@@ -46,7 +46,7 @@ impl BackupInput {
 
     /// Makes the backup accessible to the daemon, and returns its location.
     ///
-    /// An archive file is copied into the home directory, to a path that all commands share. The caller must
+    /// An archive file is copied into the data directory, to a path that all commands share. The caller must
     /// therefore hold the lock from [`secrets::lock`], and keep both the lock and the returned
     /// [`StagedArchive`] until the daemon has responded.
     pub(super) fn stage(&mut self, home: &Home) -> Result<(BackupSource, Option<StagedArchive>), CliError> {
@@ -60,12 +60,12 @@ impl BackupInput {
         let staged = StagedArchive::new(home)?;
         staged
             .copy_from(home, file)
-            .map_err(|error| file_error(path, "copied to the home directory", &error))?;
+            .map_err(|error| file_error(path, "copied to the data directory", &error))?;
         Ok((BackupSource::File(staged.path.clone()), Some(staged)))
     }
 }
 
-/// A temporary file in the home directory, which both the command and the daemon can access. The file is
+/// A temporary file in the data directory, which both the command and the daemon can access. The file is
 /// deleted on drop.
 pub(super) struct StagedArchive {
     path: PathBuf,

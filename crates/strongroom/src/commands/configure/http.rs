@@ -106,7 +106,7 @@ impl Endpoint {
             ),
             Some(HandshakeFailure::Trust) => (
                 "isn't trusted",
-                "set AWS_CA_BUNDLE to a copy of authorities/customerCA.crt from the daemon's home directory",
+                "set AWS_CA_BUNDLE to a copy of authorities/customerCA.crt from the daemon's data directory",
             ),
             Some(HandshakeFailure::NoTls) => (
                 "doesn't speak TLS",

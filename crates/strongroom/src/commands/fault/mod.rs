@@ -36,7 +36,7 @@ pub(crate) fn run(command: &FaultCommand) -> Result<Output, CliError> {
     }
 }
 
-/// Sends a command about a cluster's fault plan to the daemon of a home directory.
+/// Sends a command about a cluster's fault plan to the daemon of a data directory.
 pub(super) fn send_plan_command(
     home: &Home,
     cluster: &str,

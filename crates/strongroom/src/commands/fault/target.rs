@@ -1,6 +1,6 @@
 //! Delivers a fault request to the daemon that runs the selected cluster.
 //!
-//! The request goes to the control socket in the home directory if possible. If the daemon runs on another
+//! The request goes to the control socket in the data directory if possible. If the daemon runs on another
 //! machine or as another user, the request goes to the listener that `--remote-faults` has opened. That
 //! listener's address is derived from the node addresses in the client's configuration.
 
@@ -73,7 +73,7 @@ pub(super) fn send<T: FromResponse>(
     };
 
     match call(&home, request.clone().for_cluster(cluster.clone())) {
-        // No daemon runs in the home directory. The listener for remote faults is tried only if the client
+        // No daemon runs in the data directory. The listener for remote faults is tried only if the client
         // configuration has no node in that directory, which means that the cluster runs elsewhere.
         Err(error @ ControlError::NotRunning { .. }) => match client_config(selection) {
             Ok(config) if !has_node_in(&config, &selection.home.path()) => {
@@ -101,7 +101,7 @@ fn client_config(selection: &ClusterArgs) -> Result<ClusterConfig, CliError> {
     Ok(config)
 }
 
-/// Returns whether one of the cluster's nodes has its socket in the given home directory.
+/// Returns whether one of the cluster's nodes has its socket in the given data directory.
 fn has_node_in(config: &ClusterConfig, home: &Path) -> bool {
     config.nodes.iter().any(|node| matches!(node, Endpoint::Unix(socket) if socket.starts_with(home)))
 }
@@ -191,7 +191,7 @@ fn fault_endpoint(node: &Endpoint, port: u16) -> Option<Endpoint> {
         Endpoint::Unix(node_socket) => {
             // A node's socket is named `CLUSTER-NODE.sock`. The cluster's name is taken from there, because
             // the configuration can use a different name than the daemon. Only the file name of the fault
-            // socket is needed, so any home directory will do for building it.
+            // socket is needed, so any data directory will do for building it.
             let (cluster, _node) = node_socket.file_name()?.to_str()?.rsplit_once('-')?;
             let fault_socket = Home::new(Path::new("/")).fault_socket(cluster);
             Some(Endpoint::Unix(node_socket.with_file_name(fault_socket.file_name()?)))

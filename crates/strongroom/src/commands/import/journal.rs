@@ -1,4 +1,4 @@
-//! The journal of an import, `import.json` in the home directory.
+//! The journal of an import, `import.json` in the data directory.
 //!
 //! An import copies each SoftHSM token into a new cluster. It adds an entry to the journal when it starts on
 //! a token, and removes its entries when all tokens are finished. After an interruption, the next import uses

@@ -16,7 +16,7 @@ use crate::system::files::write_error;
 /// The maximum size of a CA bundle, in MiB.
 const MAX_BUNDLE_MIB: u64 = 16;
 
-/// Configures the AWS APIs of a new home directory. Writes nothing if all settings have their defaults.
+/// Configures the AWS APIs of a new data directory. Writes nothing if all settings have their defaults.
 ///
 /// The settings go into the configuration file instead of the daemon's command line, so that they survive a
 /// restart.

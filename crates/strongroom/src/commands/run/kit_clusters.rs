@@ -59,7 +59,7 @@ impl ClusterOptions {
     pub(crate) fn report_to_outer_run(&self, home: &Home) {
         let Some(outer) = env::var_os(RUN_VARIABLE).map(RunDirectory::at) else { return };
 
-        // Test kits use their own home directories. A cluster in the outer run's home directory was added
+        // Test kits use their own data directories. A cluster in the outer run's data directory was added
         // deliberately by a script, with `strongroom up --cluster`, so it isn't reported.
         if outer.path().parent() == Some(home.path()) {
             return;

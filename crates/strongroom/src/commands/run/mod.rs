@@ -85,7 +85,7 @@ pub(crate) fn run(arguments: &args::Run, printer: Printer) -> Output {
     })
 }
 
-/// A cluster with its own daemon and home directory. Dropping it stops the daemon and deletes the directory.
+/// A cluster with its own daemon and data directory. Dropping it stops the daemon and deletes the directory.
 struct TemporaryCluster {
     /// The daemon exits when its standard input is closed, which also happens if this process is killed.
     daemon: Child,
@@ -347,7 +347,7 @@ impl Drop for TemporaryCluster {
     }
 }
 
-/// Marks a new home directory as temporary, and writes the configuration of its daemon.
+/// Marks a new data directory as temporary, and writes the configuration of its daemon.
 fn prepare_home(home: &Home, arguments: &args::Run, kms_seed: Option<&SeedFile>) -> Result<(), CliError> {
     home.prepare_temporary()?;
 

@@ -1,4 +1,4 @@
-//! Creates and deletes the temporary home directory of `strongroom run`.
+//! Creates and deletes the temporary data directory of `strongroom run`.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -8,13 +8,13 @@ use strongroom_os::places::TEMPORARY_VARIABLE;
 
 use crate::error::{CliError, ErrorCode};
 
-/// The maximum length of the path of a temporary home directory's parent, in bytes. A Unix socket's path is
-/// limited to 107 bytes, and the home directory and its sockets need as many as 61 of them.
+/// The maximum length of the path of a temporary data directory's parent, in bytes. A Unix socket's path is
+/// limited to 107 bytes, and the data directory and its sockets need as many as 61 of them.
 const MAX_PARENT_LEN: usize = 46;
-/// The home directory's mode. Other users can traverse it, so that their programs can reach the sockets.
+/// The data directory's mode. Other users can traverse it, so that their programs can reach the sockets.
 const TRAVERSABLE: u32 = 0o711;
 
-/// A home directory with a random name, which is deleted when this value is dropped.
+/// A data directory with a random name, which is deleted when this value is dropped.
 pub(super) struct TemporaryHome(PathBuf);
 
 impl TemporaryHome {
@@ -44,7 +44,7 @@ impl TemporaryHome {
 
 impl Drop for TemporaryHome {
     fn drop(&mut self) {
-        // An error is ignored. A temporary daemon deletes its home directory when it exits, so there is
+        // An error is ignored. A temporary daemon deletes its data directory when it exits, so there is
         // usually nothing left to delete, unless the daemon was killed or never started.
         let _ = remove_tree(&self.0);
     }

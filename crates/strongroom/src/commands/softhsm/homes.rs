@@ -1,4 +1,4 @@
-//! Manages the temporary home directories of the daemons that serve SoftHSM tokens, and the locks that keep a
+//! Manages the temporary data directories of the daemons that serve SoftHSM tokens, and the locks that keep a
 //! token from being served twice.
 
 use std::fs::{self, File};
@@ -22,11 +22,11 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(8);
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(2);
 /// The retry delay grows with the wait: it's the time waited so far, divided by this number.
 const RETRY_DELAY_DIVISOR: u32 = 20;
-/// The permissions of a home directory. Other users can traverse it, so that they can reach the sockets.
+/// The permissions of a data directory. Other users can traverse it, so that they can reach the sockets.
 const TRAVERSABLE: u32 = 0o711;
 /// The mode bits that let the group and other users read or write.
 const SHARED_READ_WRITE: u32 = 0o066;
-/// The sticky bit of a file mode. A token's home directory is created with this bit, so that the cleanup can
+/// The sticky bit of a file mode. A token's data directory is created with this bit, so that the cleanup can
 /// distinguish it from a user's directory with the same name.
 pub(super) const STICKY: u32 = 0o1000;
 
@@ -39,7 +39,7 @@ pub(super) struct Claim {
     _token_lock: Option<File>,
 }
 
-/// A home directory on which this process holds an exclusive lock.
+/// A data directory on which this process holds an exclusive lock.
 struct LockedHome {
     path: PathBuf,
     /// The open directory, which holds the lock.
@@ -47,11 +47,11 @@ struct LockedHome {
 }
 
 impl Claim {
-    /// Locks a token, and creates an empty home directory for its daemon. Returns `None` if another daemon is
+    /// Locks a token, and creates an empty data directory for its daemon. Returns `None` if another daemon is
     /// already serving the token.
     pub(super) fn acquire(token: &TokenDirectory, home: &Path) -> Result<Option<Self>, CliError> {
         if !is_home(home) {
-            return Err(softhsm_error(format!("{} isn't the home directory of a token", home.display())));
+            return Err(softhsm_error(format!("{} isn't the data directory of a token", home.display())));
         }
 
         let lock_error = file_error("locked", token.path());
@@ -73,7 +73,7 @@ impl Claim {
                 return Ok(Some(Self { home, _token_lock: token_lock }));
             }
 
-            // A home directory has several alternative paths, and the other daemon may be using any of them.
+            // A data directory has several alternative paths, and the other daemon may be using any of them.
             if has_daemon(&choose(home)) {
                 return Ok(None);
             }
@@ -87,14 +87,14 @@ impl Claim {
         )))
     }
 
-    /// Deletes the home directory. If that fails, a later call of [`remove_abandoned`] deletes it.
+    /// Deletes the data directory. If that fails, a later call of [`remove_abandoned`] deletes it.
     pub(super) fn clean_up(&self) {
         let _ = self.home.remove();
     }
 }
 
 impl LockedHome {
-    /// Creates and locks an empty home directory. Returns `None` if the caller should retry, because another
+    /// Creates and locks an empty data directory. Returns `None` if the caller should retry, because another
     /// daemon holds the lock or because a leftover directory had to be deleted first.
     fn create(path: &Path) -> io::Result<Option<Self>> {
         if let Err(error) = files::create_directory(path, STICKY | PRIVATE_DIRECTORY)
@@ -120,7 +120,7 @@ impl LockedHome {
         Ok(Some(home))
     }
 
-    /// Locks an existing home directory. Returns `None` if a daemon holds the lock, or has just deleted the
+    /// Locks an existing data directory. Returns `None` if a daemon holds the lock, or has just deleted the
     /// directory.
     fn lock(path: &Path) -> io::Result<Option<Self>> {
         let handle = match files::open_real_directory(path) {
@@ -142,7 +142,7 @@ impl LockedHome {
     }
 }
 
-/// Deletes the home directories of daemons that were killed together with their supervising processes, and
+/// Deletes the data directories of daemons that were killed together with their supervising processes, and
 /// the bookmarks of runs that have ended.
 pub(crate) fn remove_abandoned() {
     let base_directories = [BASE_DIRECTORY, FALLBACK_BASE_DIRECTORY].map(Path::new);
@@ -159,7 +159,7 @@ pub(crate) fn remove_abandoned() {
     }
 }
 
-/// Returns whether a directory is the home directory of a token's daemon, rather than a user's directory with
+/// Returns whether a directory is the data directory of a token's daemon, rather than a user's directory with
 /// a similar name. A daemon's directory is sticky, and other users can neither list it nor write to it.
 ///
 /// A directory with a daemon's socket counts too, because builds of commit a2c6157c don't set the sticky bit.
@@ -169,7 +169,7 @@ fn was_created_by_daemon(path: &Path) -> bool {
             || path.join(SOCKET).exists())
 }
 
-/// Explains why a home directory can't be created or locked.
+/// Explains why a data directory can't be created or locked.
 fn home_error(home: &Path, error: &io::Error) -> CliError {
     let path = home.display();
     softhsm_error(match files::access(home) {

@@ -1,7 +1,7 @@
 //! `strongroom softhsm`: turns SoftHSM mode on and off, and reports its state.
 //!
 //! In SoftHSM mode, Strongroom's PKCS#11 module is installed at the path of SoftHSM's library, and each token
-//! is served by its own [`daemon`]. `docs/internals/softhsm-mode.md` explains the design.
+//! is served by its own [`daemon`]. `docs/reference/softhsm-mode.md` explains the design.
 //!
 //! A machine can have several copies of SoftHSM's library. A [`Switch`] represents one such path, where the
 //! mode can be on or off.

@@ -38,7 +38,7 @@ const DIRECTORY_MODE: u32 = 0o1733;
 /// The mode of a file that all users can read and write.
 const WORLD_WRITABLE: u32 = 0o666;
 
-/// The directory of one run. It's inside the run's temporary home directory, and is deleted with it.
+/// The directory of one run. It's inside the run's temporary data directory, and is deleted with it.
 #[derive(Clone, Debug)]
 pub(crate) struct RunDirectory(PathBuf);
 
@@ -68,7 +68,7 @@ pub(crate) struct Options {
 pub(crate) struct Report {
     /// The token's directory.
     pub(crate) directory: String,
-    /// The daemon's home directory.
+    /// The daemon's data directory.
     pub(crate) home: PathBuf,
     /// The URL of the daemon's console, if the run has `--console`.
     pub(crate) console: Option<String>,
@@ -91,7 +91,7 @@ impl Options {
 }
 
 impl RunDirectory {
-    /// Creates the directory in a run's home directory, and saves the options in it. Nothing is created on
+    /// Creates the directory in a run's data directory, and saves the options in it. Nothing is created on
     /// systems other than Linux, which have no SoftHSM mode.
     ///
     /// The command's programs may run as any user, so all users can write to the directory. Its name is
@@ -126,7 +126,7 @@ impl RunDirectory {
 
     /// Returns the report of each daemon that the run's command has used.
     pub(crate) fn reports(&self) -> Vec<Report> {
-        // Accept only reports that name a token's home directory. Other users can write reports, and the run
+        // Accept only reports that name a token's data directory. Other users can write reports, and the run
         // stops the daemons that they name, so a forged report could otherwise stop a daemon with real keys.
         self.read_all::<Report>(REPORT_EXTENSION).filter(|report| homes::is_home(&report.home)).collect()
     }

@@ -112,7 +112,7 @@ fn creator(directory: &TokenDirectory) -> &'static str {
     if directory.is_written_by_softhsm() { "SoftHSM" } else { "Strongroom" }
 }
 
-/// Runs `strongroom` with `arguments` in the home directory of a token's daemon, and starts that daemon if
+/// Runs `strongroom` with `arguments` in the data directory of a token's daemon, and starts that daemon if
 /// necessary. `name` is the token's label or serial number.
 pub(super) fn run_with(name: &str, arguments: &[OsString]) -> Result<Output, CliError> {
     let (directory, header) = find_token(name)?;

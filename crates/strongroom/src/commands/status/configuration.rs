@@ -23,7 +23,7 @@ pub(super) struct Configuration {
 
 impl Configuration {
     /// Searches for the files in the same way as the key commands and the PKCS#11 module, and collects
-    /// warnings about them. `running_daemon` is the status of the home directory's daemon, if it's running.
+    /// warnings about them. `running_daemon` is the status of the data directory's daemon, if it's running.
     pub(super) fn find(option: &HomeOption, home: &Home, running_daemon: Option<&Status>) -> Self {
         let commands = lookup::for_keys(option).ok();
         let applications = lookup::for_module().ok();
@@ -34,7 +34,7 @@ impl Configuration {
             warnings.extend(lookup::mismatch_warning(&home_config, None));
         }
 
-        // The applications' configuration is parsed here unless it's the home directory's `client.toml`. A
+        // The applications' configuration is parsed here unless it's the data directory's `client.toml`. A
         // running daemon checks that file itself, so it's parsed below only if the daemon is stopped.
         let mut errors = Vec::new();
         if let Some(choice) = &applications

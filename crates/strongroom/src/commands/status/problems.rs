@@ -93,7 +93,7 @@ pub(super) fn mark_disconnected_nodes(status: &mut Status, problems: &[ClusterPr
     }
 }
 
-/// Returns a warning if the home directory has KMS or Private CA keys, but the daemon doesn't serve the AWS
+/// Returns a warning if the data directory has KMS or Private CA keys, but the daemon doesn't serve the AWS
 /// APIs through which clients reach them.
 pub(crate) fn inactive_apis_warning(home: &Home) -> Option<String> {
     let apis: Vec<AwsApi> = call(home, ControlRequest::InactiveApis).ok()?;
@@ -104,7 +104,7 @@ pub(crate) fn inactive_apis_warning(home: &Home) -> Option<String> {
     let titles: Vec<_> = apis.iter().map(|api| api.title()).collect();
     let target = CommandTarget::of_home(home.path());
     Some(format!(
-        "The home directory has keys of {}, but the daemon doesn't serve the AWS APIs. To serve them, run \
+        "The data directory has keys of {}, but the daemon doesn't serve the AWS APIs. To serve them, run \
          `{}` and `{}`",
         titles.join(" and "),
         target.command("down"),

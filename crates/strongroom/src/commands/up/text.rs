@@ -18,7 +18,7 @@ pub(crate) fn describe(cluster: &Value) -> Text {
         .unwrap_or_else(|| format!("profile {}", as_str_or_empty(&cluster["profile"])));
     let heading = paragraph(format!("Cluster {name} is running: {nodes}, {profile}."));
 
-    // Prefer suggesting `STRONGROOM_HOME`: an exported `STRONGROOM_CONFIG` would override the home directory
+    // Prefer suggesting `STRONGROOM_HOME`: an exported `STRONGROOM_CONFIG` would override the data directory
     // of the next cluster that the user starts. But if `STRONGROOM_CONFIG` is already set, it takes
     // precedence, so it's the one to change.
     let export = match env::var_os("STRONGROOM_CONFIG") {

@@ -112,7 +112,7 @@ public final class Cluster extends Nodes implements AutoCloseable {
 
     /**
      * Returns the path of a copy of the module that uses this cluster, whatever the environment says. If the
-     * home directory is mounted with noexec, returns the installed module, which needs {@link #environment()}.
+     * data directory is mounted with noexec, returns the installed module, which needs {@link #environment()}.
      */
     public synchronized Path module() {
         // With this name, the module reads the client.toml beside it (pkcs11-shim/src/library_name.rs).
@@ -136,7 +136,7 @@ public final class Cluster extends Nodes implements AutoCloseable {
         return Path.of(text("config"));
     }
 
-    /** Returns the daemon's home directory, which {@link #close()} deletes with all files in it. */
+    /** Returns the daemon's data directory, which {@link #close()} deletes with all files in it. */
     public Path home() {
         return Path.of(text("home"));
     }

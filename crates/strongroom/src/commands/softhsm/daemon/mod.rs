@@ -2,7 +2,7 @@
 //!
 //! The PKCS#11 module starts this daemon on demand. The daemon exits when it's idle, or when the token's
 //! files are *replaced*, which means that they no longer match what the daemon has loaded.
-//! `docs/internals/softhsm-mode.md` describes its life cycle.
+//! `docs/reference/softhsm-mode.md` describes its life cycle.
 
 mod gate;
 mod lifetime;
@@ -104,7 +104,7 @@ fn run(claim: &Claim, token: TokenDirectory, home: &Home) -> Result<(), CliError
     };
     env::set_current_dir(working_directory).map_err(file_error("entered", working_directory))?;
 
-    // This forks. The parent stays behind to delete the home directory in case the daemon is killed.
+    // This forks. The parent stays behind to delete the data directory in case the daemon is killed.
     on_demand::supervise(|| claim.clean_up()).map_err(softhsm_error)?;
 
     let (shutdown, shutdown_requests) = channel();
@@ -150,7 +150,7 @@ impl Daemon {
         })
     }
 
-    /// Returns the token's slot ID, which is part of the home directory's name.
+    /// Returns the token's slot ID, which is part of the data directory's name.
     fn slot(&self) -> u64 {
         slot_of(self.home.path()).expect("the claim has checked the name")
     }
@@ -229,7 +229,7 @@ impl Daemon {
         }
 
         let mut state = self.state.lock();
-        // `service.poll` returns `None` if the home directory was deleted, which also shuts the daemon down.
+        // `service.poll` returns `None` if the data directory was deleted, which also shuts the daemon down.
         if let Some(token_state) = self.service.poll()
             && let Some(last_use) = state.last_use
             && !lifetime::should_exit(files, state.membership.run_state(), token_state, last_use.elapsed())
@@ -246,7 +246,7 @@ impl Daemon {
     /// for this daemon's locks.
     fn start_shutdown(&self, state: &mut State) {
         if state.last_use.take().is_some() {
-            // Errors are ignored: the home directory may have been deleted, and the main thread needs no
+            // Errors are ignored: the data directory may have been deleted, and the main thread needs no
             // message if it's the caller.
             let _ = fs::remove_file(self.home.path().join(SOCKET));
             let _ = self.shutdown.send(());

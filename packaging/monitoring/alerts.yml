@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. Name this file under `rule_files`, and call the job that scrapes the daemon "strongroom".
+# Alert rules for Prometheus. List this file under `rule_files`, and call the job that scrapes the daemon "strongroom".
 # docs/reference/metrics.md describes the metrics. Run the commands on the daemon's machine, with sudo if the daemon is the packaged service.
 groups:
   - name: strongroom
@@ -10,13 +10,13 @@ groups:
           severity: critical
         annotations:
           summary: >-
-            {{ with $labels.instance }}The daemon at {{ . }} doesn't answer{{ else }}The job "strongroom" has no target{{ end }}
+            {{ with $labels.instance }}The daemon at {{ . }} doesn't respond{{ else }}The job "strongroom" has no target{{ end }}
           description: >-
-            Run `strongroom status`. If the daemon has ended, read its log and start it. If it runs, compare `[metrics]` in its
-            configuration with the job's target.
+            Run `strongroom status`. If the daemon has exited, read its log and start it again. If it's running, compare `[metrics]`
+            in its configuration with the job's target.
 
       - alert: StrongroomDaemonTrouble
-        # One alert for each daemon, with the severity of its worst trouble. A failed call is a trouble for five minutes.
+        # One alert for each daemon, with the severity of its worst problem. A failed call counts as a problem for five minutes.
         expr: >-
           strongroom_troubles{cluster="", severity="bad"} > 0
           or ignoring (severity) strongroom_troubles{cluster="", severity="warning"} > 0
@@ -24,9 +24,9 @@ groups:
         labels:
           severity: '{{ if eq $labels.severity "bad" }}critical{{ else }}warning{{ end }}'
         annotations:
-          summary: The daemon at {{ $labels.instance }} is in trouble
+          summary: The daemon at {{ $labels.instance }} has a problem
           description: >-
-            Run `strongroom status`. It names the trouble, such as little disk space, an AWS API that isn't served or whose calls
+            Run `strongroom status`. It reports the problem, such as low disk space, an AWS API that isn't served or whose calls
             fail, or a damaged backup or audit log.
 
       - alert: StrongroomClusterDown
@@ -37,7 +37,8 @@ groups:
         annotations:
           summary: No node of cluster {{ $labels.cluster }} is up
           description: >-
-            Applications can't use its keys. Run `strongroom status`: it shows the nodes, or why the daemon can't open the cluster.
+            Applications can't use the cluster's keys. Run `strongroom status` to see the state of the nodes, or why the daemon can't
+            open the cluster.
 
       - alert: StrongroomNodeDown
         # If no node is up, StrongroomClusterDown says so once.
@@ -51,7 +52,7 @@ groups:
             Run `strongroom node list --cluster {{ $labels.cluster }}`. With several machines, check the node's machine and etcd.
 
       - alert: StrongroomRequestsFail
-        # Correct applications expect the codes that are left out.
+        # The excluded return codes are normal for a correct application.
         expr: >-
           sum without (node) (rate(strongroom_request_errors_by_code_total{
             code!~"CKR_(ATTRIBUTE_SENSITIVE|ATTRIBUTE_TYPE_INVALID|BUFFER_TOO_SMALL|FUNCTION_NOT_SUPPORTED|USER_ALREADY_LOGGED_IN)"
@@ -89,8 +90,8 @@ groups:
         annotations:
           summary: A user of cluster {{ $labels.cluster }} is locked after failed logins
           description: >-
-            Run `strongroom user list --cluster {{ $labels.cluster }}`. Correct the application that has the wrong password. Then an
-            officer sets a new one with `user change-password`.
+            Run `strongroom user list --cluster {{ $labels.cluster }}`. Fix the application that uses the wrong password. Then have an
+            officer set a new password with `user change-password`.
 
       - alert: StrongroomBackupOverdue
         # A cluster without any backup has no timestamp. The daemon gets an hour for its attempts.
@@ -115,7 +116,7 @@ groups:
             {{ if gt $value 0.0 }}expires in {{ $value | printf "%.0f" }} days{{ else }}has expired{{ end }}
           description: >-
             docs/guides/metrics.md says how to replace each kind.{{ with $labels.cluster }}
-            Run `strongroom cluster certificates --cluster {{ . }}` to see the cluster's own.{{ end }}
+            Run `strongroom cluster certificates --cluster {{ . }}` to see the cluster's certificates.{{ end }}
 
       - alert: StrongroomAuditLogLarge
         expr: strongroom_audit_log_bytes > 10 * 1024 ^ 3
@@ -125,8 +126,8 @@ groups:
         annotations:
           summary: The audit logs of cluster {{ $labels.cluster }} have {{ $value | humanize1024 }}B
           description: >-
-            The daemon refuses logins and changes if the disk is full. Run
-            `strongroom audit verify --cluster {{ $labels.cluster }}`, and set a retention as docs/reference/audit-log.md describes.
+            The daemon rejects logins and changes if the disk is full. Run
+            `strongroom audit verify --cluster {{ $labels.cluster }}`, and set a retention period as docs/reference/audit-log.md describes.
 
       - alert: StrongroomFaultsActive
         expr: strongroom_active_faults > 0
@@ -136,5 +137,5 @@ groups:
         annotations:
           summary: Cluster {{ $labels.cluster }} has injected faults
           description: >-
-            They may cause the other alerts. Run `strongroom fault list --cluster {{ $labels.cluster }}` for the fault plan, and
+            The faults may be causing other alerts. Run `strongroom fault list --cluster {{ $labels.cluster }}` for the fault plan, and
             `strongroom node list --cluster {{ $labels.cluster }}` for the faults of nodes.

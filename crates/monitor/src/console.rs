@@ -86,14 +86,15 @@ impl Handler for ConsoleHandler {
     }
 
     fn handle_error(&self, _: &str, _: &HeaderMap, error: HttpError) -> HttpResponse {
-        error_response(400, &format!("the request can't be answered: {error:?}"))
+        error_response(400, &format!("the request can't be processed: {error:?}"))
     }
 }
 
 impl ConsoleHandler {
     fn respond(&self, request: &HttpRequest<'_>) -> HttpResponse {
         if !self.is_same_origin(request.headers) {
-            let message = "this name or page isn't the console's: open the address that the command printed";
+            let message = "the request's host name or origin isn't the console's: open the address that \
+                `strongroom console` prints";
             return error_response(403, message);
         }
 
@@ -107,7 +108,10 @@ impl ConsoleHandler {
         }
 
         if !self.is_authorized(request.headers) {
-            return error_response(401, "the token is wrong: enter the one that the command printed");
+            return error_response(
+                401,
+                "the token is wrong: enter the token that `strongroom console` prints",
+            );
         }
         self.respond_to_authorized(request)
     }

@@ -101,7 +101,13 @@ impl DaemonMetrics {
                 (labels.with("severity", "warning"), counts.warnings),
             ]
         });
-        write_family(encoder, Gauge, "troubles", "Troubles of a cluster, or of the daemon itself", problems)?;
+        write_family(
+            encoder,
+            Gauge,
+            "troubles",
+            "Current problems of a cluster, or of the daemon itself",
+            problems,
+        )?;
 
         let free_bytes = self.free_bytes.map(|bytes| (Labels::default(), bytes));
         write_family(encoder, Gauge, "disk_free_bytes", "The free space for the data directory", free_bytes)?;
@@ -110,10 +116,10 @@ impl DaemonMetrics {
             let labels = Labels::new("service", calls.service).with("operation", calls.operation);
             (labels.with("error", calls.error.unwrap_or_default()), calls.count)
         });
-        write_family(encoder, Counter, "aws_calls", "Calls of the AWS APIs", calls)?;
+        write_family(encoder, Counter, "aws_calls", "Calls to the AWS APIs", calls)?;
 
         let lost = [(Labels::default(), self.lost_trail_records)];
-        write_family(encoder, Counter, "trail_lost_records", "Records of AWS calls that are lost", lost)
+        write_family(encoder, Counter, "trail_lost_records", "Records of AWS calls that were lost", lost)
     }
 
     fn write_clusters(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
@@ -132,13 +138,13 @@ impl DaemonMetrics {
             let counts = cluster.protocols.iter();
             counts.map(move |(protocol, count)| (labels.with("protocol", &protocol.to_string()), *count))
         });
-        let help = "Connected processes, by their protocol";
+        let help = "Connected processes, by protocol version";
         write_family(encoder, Gauge, "clients_by_protocol", help, protocols)?;
 
         let faults = self.labeled_clusters().flat_map(|(labels, cluster)| {
             cluster.faults_happened.iter().map(move |(kind, count)| (labels.with("kind", kind), *count))
         });
-        write_family(encoder, Counter, "faults", "Injected faults that have happened", faults)
+        write_family(encoder, Counter, "faults", "Injected faults that have fired", faults)
     }
 
     fn write_certificates(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
@@ -160,11 +166,11 @@ impl DaemonMetrics {
 
     fn write_nodes(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let is_up = self.labeled_nodes().map(|(labels, node)| (labels, node.is_up.into()));
-        let help = "Whether the node serves and is connected to its cluster";
+        let help = "Whether the node is running and connected to its cluster";
         write_family(encoder, Gauge, "node_up", help, is_up)?;
 
         let connections = self.labeled_nodes().map(|(labels, node)| (labels, node.connections));
-        let help = "Open connections: one for each thread that calls at the same time";
+        let help = "Open connections: one for each client thread that calls concurrently";
         write_family(encoder, Gauge, "connections", help, connections)?;
 
         for (name, help, get) in CLIENT_GAUGES {

@@ -64,7 +64,7 @@ impl Handler for Exporter {
     }
 
     fn handle_error(&self, _: &str, _: &HeaderMap, error: HttpError) -> HttpResponse {
-        error_response(400, &format!("the request can't be answered: {error:?}\n"))
+        error_response(400, &format!("the request can't be processed: {error:?}\n"))
     }
 }
 

@@ -83,7 +83,7 @@ export class CallList {
   }
 
   #more() {
-    if (this.#limit >= MOST) return empty(`These are ${MOST} lines. For earlier calls, set a filter, or choose a time in the timeline.`);
+    if (this.#limit >= MOST) return empty(`The list is limited to ${MOST} lines. For earlier calls, set a filter or click the timeline.`);
     const onclick = () => {
       this.#pause();
       this.#limit = Math.min(MOST, this.#limit + this.#step);

@@ -24,7 +24,7 @@ export function callsTab(cluster) {
   const toggleErrors = () => change({ result: isErrorsOnly ? "" : "errors" });
   const { results, functions, users } = list.choices;
   return [
-    h("div.controls.filters", { role: "search", "aria-label": "Filters of the calls" },
+    h("div.controls.filters", { role: "search", "aria-label": "Call filters" },
       h("button.errors-only", { type: "button", "aria-pressed": isErrorsOnly, onclick: toggleErrors }, "Errors only"),
       select("result", ["errors", ...results], (result) => (result === "errors" ? "All errors" : result)),
       select("function", functions),
@@ -38,7 +38,7 @@ export function callsTab(cluster) {
     ),
     list.content(isFiltered
       ? empty("No call in the last hour matches these filters.")
-      : empty("No calls yet. This prints what an application needs to make some:", `strongroom up --cluster ${cluster.name}`)),
+      : empty("No calls yet. To print the settings that an application needs to connect, run:", `strongroom up --cluster ${cluster.name}`)),
   ];
 }
 

@@ -46,7 +46,7 @@ function details(cluster) {
     link({ tab }, { target: null, "data-tab": tab, "aria-current": tab === view.tab && "page" },
       name, count && h("span.tag", null, figure(count(cluster)))));
   return h("section.card.details", { id: "details", "aria-label": TABS[view.tab].name },
-    h("nav.tabs", { "aria-label": "Parts of the cluster" }, tabs),
+    h("nav.tabs", { "aria-label": "Cluster details" }, tabs),
     h("div", { key: view.tab }, TABS[view.tab].content(cluster)),
   );
 }

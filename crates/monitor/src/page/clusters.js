@@ -19,7 +19,7 @@ let isUnfolded = false;
 /** Describes the list. */
 export function clusters() {
   const all = overview.clusters;
-  if (all.length === 0) return h("section.card", null, empty("The daemon has no cluster yet. This creates one:", "strongroom up"));
+  if (all.length === 0) return h("section.card", null, empty("The daemon has no cluster yet. To create one, run:", "strongroom up"));
   const important = all.filter((cluster, at) => at < LINES || cluster.health !== "good" || cluster.name === view.cluster);
   const folded = all.length - important.length;
   const onclick = () => {

@@ -53,7 +53,7 @@ async function request(address, options) {
     }
     answer = await response.json();
   } catch {
-    throw new Failure(0, { message: "the daemon doesn't answer" });
+    throw new Failure(0, { message: "the daemon doesn't respond" });
   }
   if (response.status === 401 && token === used) setToken("");
   if (!response.ok) throw new Failure(response.status, answer);

@@ -21,14 +21,14 @@ return = "CKR_SESSION_HANDLE_INVALID"
   },
   {
     title: "Idle sessions time out",
-    summary: "A session ends after 30 seconds without a call, so a pool must check or replace old sessions.",
+    summary: "A session expires after 30 seconds without a call, so a pool must check or replace old sessions.",
     plan: `[[fault]]
 idle = "30s"
 forget = "sessions"
 `,
   },
   {
-    title: "The HSM restarts under a server",
+    title: "The HSM restarts while a server is running",
     summary: "The token is gone for a second, and idle workers lose their sessions, too.",
     plan: `[[fault]]
 remove_token = true
@@ -37,14 +37,14 @@ for = "1s"
   },
   {
     title: "A retry loop hits the rate limit",
-    summary: "Each node makes five signatures per second, and answers the others with \"busy\".",
+    summary: "Each node makes five signatures per second, and responds to further calls with \"busy\".",
     plan: `[[fault]]
 function = "C_Sign"
 rate = 5
 `,
   },
   {
-    title: "The reply to a key generation is lost",
+    title: "The response to a key generation is lost",
     summary: "The application gets an error although the key exists, so a retry creates a second key.",
     plan: `[[fault]]
 function = "C_GenerateKeyPair"
@@ -64,7 +64,7 @@ forget = "key"
   },
   {
     title: "Users differ after an outage",
-    summary: "Under the profile cloudhsm, node 1 misses the users that you create meanwhile.",
+    summary: "With the cloudhsm profile, node 1 misses the users that you create while it's disconnected.",
     plan: `[[fault]]
 disconnect = 1
 `,
@@ -79,7 +79,7 @@ full = "sessions"
   },
   {
     title: "A backup can't be restored",
-    summary: "The newest backup gets a permanently corrupted byte, which strongroom backup verify finds.",
+    summary: "One byte of the newest backup is permanently corrupted, which strongroom backup verify detects.",
     plan: `[[fault]]
 damage = "backup"
 `,
@@ -102,8 +102,8 @@ clock = "+1h"
 `,
   },
   {
-    title: "A login locks",
-    summary: "Two logins get a wrong password, and all later ones find the user locked.",
+    title: "A user is locked out",
+    summary: "Two logins fail with CKR_PIN_INCORRECT, and all later logins fail with CKR_PIN_LOCKED.",
     plan: `[[fault]]
 function = "C_Login"
 nth = [1, 2]
@@ -116,7 +116,7 @@ return = "CKR_PIN_LOCKED"
   },
   {
     title: "A signature begins with zero",
-    summary: "No call fails, but each ECDSA signature has a short number, which a conversion must pad.",
+    summary: "No call fails, but each ECDSA signature contains a number with a leading zero, which format conversions must handle.",
     plan: `[[fault]]
 answer = "leading-zero"
 `,

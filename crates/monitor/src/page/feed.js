@@ -56,7 +56,7 @@ export class Feed {
   /** Describes why the answer is missing or old, if it is. */
   note() {
     if (!this.failure) return this.answer ? null : h("p.empty.loading", null, "Loading…");
-    const age = this.answer && ` This is from ${moment(this.#answeredAt, now())}.`;
+    const age = this.answer && ` The data shown is from ${moment(this.#answeredAt, now())}.`;
     return h("p.note.warning", null, sentence(this.failure.message), age);
   }
 

@@ -13,13 +13,13 @@ const HEADING = 80;
 
 const list = new KeyList(100);
 const feed = new Feed("/object");
-const uses = new CallList("Last uses", 10);
+const uses = new CallList("Recent calls", 10);
 
 /** Describes the tab. */
 export function keysTab(cluster) {
   if (view.key) return h("div", { key: view.key }, keyPage(cluster, view.key));
   const whenEmpty = view.search
-    ? empty("No key has such a label or handle.")
+    ? empty("No key matches this label or handle.")
     : empty("No keys yet. A crypto user creates one with:",
       `strongroom key generate-symmetric aes --cluster ${cluster.name} --label first --key-length-bytes 32`);
   return [
@@ -45,7 +45,7 @@ function keyPage(cluster, handle) {
       ["Quorum to use", approvals(key.quorum.use)],
       ["Quorum to manage", approvals(key.quorum.manage)],
     ]),
-    subheading("Last uses", uses.pauseButton()),
+    subheading("Recent calls", uses.pauseButton()),
     uses.content(empty("No call in the last hour used this key.")),
     key && [subheading("Attributes"), attributes(key.attributes, isLong && key.label)],
   ];

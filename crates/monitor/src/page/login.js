@@ -22,6 +22,7 @@ export function login() {
       h("input", { id: "token", type: "password", autocomplete: "off", required: true, after }),
       h("button.primary", null, "Open"),
     ),
-    h("p.bad", { role: "alert" }, failure?.status === 401 && "The daemon refused the token. It changes with strongroom console --stop."),
+    h("p.bad", { role: "alert" },
+      failure?.status === 401 && "The daemon rejected the token, which changes after strongroom console --stop."),
   );
 }

@@ -90,11 +90,11 @@ function form(cluster, node) {
 }
 
 function effect(cluster, action) {
-  if (action === "delay") return "The node delays each response, so its calls take longer. 0 ends the delay.";
-  if (action === "stop") return "The node stops as in a crash. It loses its connections, session keys and operations, but no token key.";
+  if (action === "delay") return "The node delays each response, so its calls take longer. Enter 0 to remove the delay.";
+  if (action === "stop") return "The node stops as in a crash. It loses its connections, session keys and operations, but no token keys.";
   const answers = cluster.profile === "cloudhsm"
     ? "Its responses can be stale, and changes fail on it."
-    : "It refuses all calls but those with session keys.";
+    : "It rejects all calls except those that use session keys.";
   return `Clients still reach the node, but it can't reach its cluster. ${answers}`;
 }
 

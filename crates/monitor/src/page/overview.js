@@ -47,7 +47,7 @@ async function askOnce() {
   isAsking = true;
   const began = performance.now();
   const waiting = setInterval(() => {
-    if (performance.now() - began >= LATE) failure ??= new Failure(0, { message: "the daemon doesn't answer" });
+    if (performance.now() - began >= LATE) failure ??= new Failure(0, { message: "the daemon doesn't respond" });
     notify();
   }, INTERVAL);
   try {

@@ -98,8 +98,8 @@ class Draft {
 /** Describes the tab. */
 export function planTab(cluster) {
   if (!overview.allows_plans) {
-    const remedy = `To allow them, write this at the top of ${overview.home}/config.toml, and restart the daemon:`;
-    return empty(`This daemon refuses fault plans, because it may serve production keys. ${remedy}`, "fault_plans = true");
+    const remedy = `To allow them, add this line at the top of ${overview.home}/config.toml, and restart the daemon:`;
+    return empty(`This daemon doesn't allow fault plans, because it may serve production keys. ${remedy}`, "fault_plans = true");
   }
   const plan = feed.get({ cluster: cluster.name });
   if (!drafts.has(cluster.name)) drafts.set(cluster.name, new Draft(cluster.name));
@@ -109,7 +109,7 @@ export function planTab(cluster) {
   return [
     feed.note(),
     isEarlier && h("p.note.warning", null,
-      `The call at ${moment(view.time, now())} was hit by the fault in line ${view.line} of a plan that isn't loaded any more.`),
+      `The call at ${moment(view.time, now())} triggered the fault in line ${view.line} of a plan that is no longer loaded.`),
     plan && h("div.plan", null, activePlan(plan, chosen), writing(cluster, plan, drafts.get(cluster.name), chosen)),
   ];
 }
@@ -137,7 +137,7 @@ function writing(cluster, plan, draft, chosen) {
     ),
     showsExamples && examples(),
     isChanged && isLoaded && plan.loaded !== draft.basis
-      && h("p.note.warning", null, "Another plan was loaded while you wrote. Loading yours replaces it."),
+      && h("p.note.warning", null, "Another plan was loaded while you were editing. Loading yours replaces it."),
     editor({ text, mistake: draft.mistake, chosen: isChanged ? undefined : chosen, oninput }),
     h("p.message", { id: "plan-message", role: "status", class: kind }, message),
     h("div.controls", null,
@@ -181,6 +181,6 @@ function activePlan(plan, chosen) {
     plan.problems.map((problem) => h("p.note.warning", null, sentence(problem))),
     plan.faults.length > 0
       ? table("faults", "Faults of the active plan", COLUMNS, plan.faults.map(row))
-      : h("p.quiet", null, "None. A fault plan says which calls of applications fail, when, and how."),
+      : h("p.quiet", null, "None. A fault plan specifies which application calls fail, when, and how."),
   );
 }

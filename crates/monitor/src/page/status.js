@@ -35,8 +35,8 @@ export function lostNotice() {
     h("p", null,
       h("strong", null, sentence(failure.message)),
       overview && ` This page is ${age(silence())} old, from ${moment(overview.now, now())}.`,
-      " It resumes when the daemon is back. ",
-      h("span.advice", null, "If it doesn't, ", h("code", null, "strongroom console"), " prints the address."),
+      " The page updates again when the daemon is back. ",
+      h("span.advice", null, "If the page doesn't update, ", h("code", null, "strongroom console"), " prints the current address."),
     ),
   );
 }
@@ -68,19 +68,20 @@ function summary() {
   const troubled = clusters.filter((cluster) => cluster.health !== "good");
   const health = ["bad", "warning"].find((health) => parts().some((part) => part.health === health)) ?? "good";
   if (overview.troubles.length > 0) {
-    return { health, text: `The daemon ${troubled.length > 0 ? `and ${counted(troubled.length, "cluster")} are` : "is"} in trouble` };
+    return { health, text: `The daemon ${troubled.length > 0 ? `and ${counted(troubled.length, "cluster")} have` : "has"} problems` };
   }
   if (clusters.length === 0) return { health, text: "No clusters" };
-  if (clusters.length === 1) return { health, text: `The cluster is ${health === "good" ? "healthy" : "in trouble"}` };
+  if (clusters.length === 1) return { health, text: `The cluster ${health === "good" ? "is healthy" : "has problems"}` };
   if (health === "good") return { health, text: `All ${clusters.length} clusters are healthy` };
-  return { health, text: `${troubled.length} of ${counted(clusters.length, "cluster")} in trouble` };
+  const verb = troubled.length === 1 ? "has" : "have";
+  return { health, text: `${troubled.length} of ${counted(clusters.length, "cluster")} ${verb} problems` };
 }
 
 /** Returns sentences about the changes of health since the last call. Figures change each second, and would drown them. */
 function changes() {
   if (!overview || !hasToken()) return [];
   const news = [];
-  if (wasLost !== Boolean(failure)) news.push(failure ? sentence(failure.message) : "The daemon answers again.");
+  if (wasLost !== Boolean(failure)) news.push(failure ? sentence(failure.message) : "The daemon is responding again.");
   wasLost = Boolean(failure);
   for (const { place, health, troubles } of parts()) {
     if (health === (known.get(place) ?? "good")) continue;

@@ -81,11 +81,11 @@ function chart(data) {
   const sums = data.calls.map((_, at) => codes.reduce((sum, code) => sum + data.errors[code][at], 0));
   const total = (values) => figure(Math.round((values.reduce((sum, value) => sum + value, 0) * data.step) / 1000));
   const errors = codes.map((code) => swatch(colours.get(code), `${code} × ${total(data.errors[code])}`));
-  if (data.uncounted.includes(true)) errors.push(swatch("uncounted", "unknown while no node answered"));
+  if (data.uncounted.includes(true)) errors.push(swatch("uncounted", "unknown while no node responded"));
   return h("div.lanes", null,
     signs(groups, share, (time) => point(time && { time })),
     h("div.plots", controls(data),
-      lane("Calls per second", h("span", null, `${total(data.calls)} in all`), data.calls, figure,
+      lane("Calls per second", h("span", null, `${total(data.calls)} in total`), data.calls, figure,
         (top) => [area(data.calls, top, "calls"), line(data.calls, top, "calls")]),
       lane("Errors per second", errors.length > 0 ? errors : h("span", null, "none"), sums, figure,
         (top) => [band(data.uncounted, "uncounted"), bars(codes.map((code) => [data.errors[code], colours.get(code)]), top)]),

@@ -16,7 +16,7 @@ let isUnfolded = false;
 
 /** Describes the troubles that belong to no cluster. */
 export function daemonTroubles() {
-  return overview.troubles.length > 0 && h("section", { id: "daemon", "aria-label": "Troubles of the daemon" }, troubles(overview));
+  return overview.troubles.length > 0 && h("section", { id: "daemon", "aria-label": "Problems of the daemon" }, troubles(overview));
 }
 
 /** Describes a list of troubles. */
@@ -27,9 +27,9 @@ export function troubles({ troubles: all }) {
     draw();
   };
   return all.length > 0 && h("div.card", null,
-    h("ul.troubles", { "aria-label": "Troubles" }, (canFold && !isUnfolded ? all.slice(0, TROUBLES) : all).map(trouble)),
+    h("ul.troubles", { "aria-label": "Problems" }, (canFold && !isUnfolded ? all.slice(0, TROUBLES) : all).map(trouble)),
     canFold && h("button.more", { type: "button", "aria-expanded": isUnfolded, onclick },
-      isUnfolded ? "Show fewer troubles" : `Show ${counted(all.length - TROUBLES, "more trouble")}`),
+      isUnfolded ? "Show fewer problems" : `Show ${counted(all.length - TROUBLES, "more problem")}`),
   );
 }
 

@@ -22,7 +22,7 @@ const keys = new KeyList(20);
 export function usersTab(cluster) {
   const users = feed.get({ cluster: cluster.name })?.users;
   if (view.user) return h("div", { key: view.user }, userPage(cluster, users));
-  if (users?.length === 0) return empty("No users yet. This creates an officer:", `strongroom cluster activate --cluster ${cluster.name}`);
+  if (users?.length === 0) return empty("No users yet. Create an officer with:", `strongroom cluster activate --cluster ${cluster.name}`);
   return [feed.note(), users && table("users", "Users", COLUMNS, users.toSorted((one, other) => other.is_locked - one.is_locked).map(row))];
 }
 
@@ -63,10 +63,10 @@ function userPage(cluster, users) {
       ["Calls", link({ tab: "calls", user: name }, {}, "Show the user's calls")],
     ]),
     subheading("Failed logins", logins.pauseButton()),
-    logins.content(empty("No login of this user failed in the last hour.")),
+    logins.content(empty("This user has had no failed logins in the last hour.")),
     user?.role === "crypto-user" && [
       subheading(`Keys: ${figure(user.owned)} own, ${figure(user.shared)} shared`),
-      keys.content(cluster, { user: name }, empty("This user owns no keys, and nobody shares one with the user.")),
+      keys.content(cluster, { user: name }, empty("This user owns no keys, and no keys are shared with this user.")),
     ],
   ];
 }

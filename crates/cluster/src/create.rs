@@ -99,7 +99,9 @@ impl Officers {
             if let Some(key) = self.approval_key(name)?
                 && !keys.insert(key)
             {
-                return Err(ClusterError::Options(format!("another officer has the approval key of {name}")));
+                return Err(ClusterError::Options(format!(
+                    "another officer already has the same approval key as {name}"
+                )));
             }
         }
 
@@ -110,8 +112,8 @@ impl Officers {
         }
         if keys.len() < usize::from(quorum) {
             return Err(ClusterError::Options(format!(
-                "a quorum of {quorum} needs {quorum} officers, but the cluster would have {}: add --officer NAME \
-                 for each one beside {FIRST_OFFICER}",
+                "a quorum of {quorum} needs {quorum} officers, but the cluster would have {}: add --officer \
+                 NAME for each officer other than {FIRST_OFFICER}",
                 keys.len()
             )));
         }
@@ -138,7 +140,7 @@ impl CreateOptions {
     /// [`ClusterError::Options`] with a message for the user.
     pub fn check(&self) -> Result<(), ClusterError> {
         check_cluster_name(&self.name).map_err(|error| {
-            ClusterError::Options(format!("{error}; `up` and `run` take any label with --token-label"))
+            ClusterError::Options(format!("{error}; `up` and `run` accept any label with --token-label"))
         })?;
         check_node_count(self.nodes)?;
         if let Some(label) = &self.label {
@@ -148,7 +150,7 @@ impl CreateOptions {
 
         let Some(officer_password) = &self.officer_password else { return self.check_no_officer_needed() };
         if self.uninitialized {
-            let message = "an uninitialized cluster has no users: leave out their passwords";
+            let message = "an uninitialized cluster has no users: omit their passwords";
             return Err(ClusterError::Options(message.to_owned()));
         }
 

@@ -22,12 +22,13 @@ pub enum ClusterError {
     #[error("{0}")]
     Rejected(String),
     /// A backup can't be created or read. Nothing has changed.
-    #[error("the backup is refused: {0}")]
+    #[error("the backup can't be used: {0}")]
     Backup(String),
     /// A backup was encrypted under different root keys than the caller supplied. Nothing has changed.
     #[error(
-        "the backup is refused: it was made with other root keys, or was changed. Copy root.key and maker.key of the data directory \
-         where it was made into a directory, and add --keys FOLDER"
+        "the backup can't be used: it was made with other root keys, or was changed. Copy root.key and \
+         maker.key from the data directory where the backup was made into a new directory, and add --keys \
+         DIR"
     )]
     OtherBackupKeys,
     /// The store failed or is corrupt.
@@ -38,7 +39,8 @@ pub enum ClusterError {
     OtherRoot,
     /// A later version of Strongroom wrote the cluster.
     #[error(
-        "the cluster's data has format {found}, this program knows {known}: use the version that wrote it, or a later one"
+        "the cluster's data has format {found}, but this program only reads formats up to {known}: use the \
+         version that wrote it, or a later one"
     )]
     Format {
         /// The format of the data.
@@ -68,8 +70,8 @@ pub enum ClusterError {
     /// The rotation of the masking key, which encrypts the cluster's records, was interrupted. The cluster
     /// uses the new key, but still needs the previous one.
     #[error(
-        "the former masking key of cluster {cluster} still seals some records: {error}. Nothing is lost: run \
-         `strongroom cluster rotate-masking-key --cluster {cluster}` again"
+        "some records of cluster {cluster} are still encrypted with the previous masking key: {error}. \
+         Nothing is lost: run `strongroom cluster rotate-masking-key --cluster {cluster}` again"
     )]
     MaskingIncomplete {
         /// The cluster's name.

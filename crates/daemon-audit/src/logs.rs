@@ -178,7 +178,10 @@ impl Logs {
     /// Writes the end marker to the log of a node that was removed from its cluster, and closes the log.
     pub fn end(&self, cluster: &str, node: &Node) {
         if let Err(error) = node.end_audit_log() {
-            tracing::error!("the log of node {} of cluster {cluster} has no end: {error}", node.id().0);
+            tracing::error!(
+                "the final record of the log of node {} of cluster {cluster} can't be written: {error}",
+                node.id().0
+            );
         }
 
         if let Some(sink) = self.sinks.lock().remove(&(cluster.to_owned(), node.id())) {
@@ -279,14 +282,15 @@ impl Logs {
         if let Some(error) = sink.check_for_write_error() {
             let dir = self.home.audit_of_node(&cluster, node);
             let what = format!("{} can't be written: {error}", dir.display());
-            let advice = "Free some space, or give the daemon's user write access. The node then continues.";
+            let advice = "Free some space, or give the daemon's user write access. The node then resumes \
+                 automatically.";
             return Some(LogProblem { cluster, node, is_unwritable: true, what, advice: advice.to_owned() });
         }
 
         let what = damage?;
         let advice = format!(
             "Keys and new records aren't affected. `strongroom audit verify --cluster {cluster}` lists the \
-             damage. When you know its cause, delete {} to end this warning.",
+             damage. Once you know its cause, delete {} to clear this warning.",
             sink.notice_path().display()
         );
         Some(LogProblem { cluster, node, is_unwritable: false, what, advice })

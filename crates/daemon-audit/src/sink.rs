@@ -325,8 +325,10 @@ impl FileSink {
         }
 
         if number >= MAX_FILES {
-            let message =
-                format!("it has {MAX_FILES} files, which is the maximum: move the cluster to a new home");
+            let message = format!(
+                "it has {MAX_FILES} files, which is the maximum: move the cluster to a new data \
+                     directory"
+            );
             return Err(io::Error::new(io::ErrorKind::StorageFull, message));
         }
         Ok(number)
@@ -337,14 +339,15 @@ impl FileSink {
         let dir = self.dir.display();
         if is_full(error) {
             let message = format!(
-                "there's no room for the audit log {dir}, so audited operations are refused: free some disk space; \
-                 keys can still be used"
+                "there's no room for the audit log {dir}, so audited operations are rejected: free some \
+                 disk space; keys can still be used"
             );
             return Error::new(ReturnCode::DEVICE_MEMORY, message);
         }
 
         let message = format!(
-            "the audit log {dir} can't be written ({error}), so audited operations are refused: check the disk"
+            "the audit log {dir} can't be written ({error}), so audited operations are rejected: check the \
+             disk"
         );
         Error::new(ReturnCode::DEVICE_ERROR, message)
     }
@@ -381,7 +384,7 @@ impl AuditSink for FileSink {
             self.is_ready.store(false, Ordering::Relaxed);
 
             let Error { code, message, .. } = self.rejection_error(&error);
-            let message = format!("this was done, but isn't in the audit log yet: {message}");
+            let message = format!("the operation succeeded, but isn't in the audit log yet: {message}");
             return Err(Error::new(code, message));
         }
 

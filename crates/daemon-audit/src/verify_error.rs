@@ -32,14 +32,14 @@ pub enum VerifyError {
     #[error("record {sequence:#x} was written, but is missing")]
     KnownRecordMissing { sequence: u64 },
     /// The head file is missing.
-    #[error("it's missing, so it isn't known where the stream ends")]
+    #[error("it's missing, so the end of the stream is unknown")]
     NoHead,
     /// The head is authentic, but belongs to the stream named `hsm`.
     #[error("this is the end of another stream, {hsm}")]
     OtherHead { hsm: String },
     /// More records follow the head than the daemon ever writes before it updates the head. `written` is the
     /// number of records according to the head, and `found` is the actual number.
-    #[error("it's outdated: it counts {written:#x} records, and there are {found:#x}")]
+    #[error("it's outdated: it counts {written:#x} records, but the stream contains {found:#x}")]
     OldHead { written: u64, found: u64 },
 }
 

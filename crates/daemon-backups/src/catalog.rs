@@ -108,7 +108,7 @@ impl Catalog {
         // Only log a failure to publish the backup, because it's valid locally, and a later `catch_up`
         // retries. After a success, wait until the other machines have the new entry.
         if let Err(error) = self.catch_up() {
-            tracing::warn!("other machines don't know {} yet: {error}", info.id);
+            tracing::warn!("other machines don't know about {} yet: {error}", info.id);
         } else if let Some(shared) = self.shared.get() {
             shared.sync();
         }

@@ -339,7 +339,7 @@ impl Backups {
             match self.prepare_nested(&info) {
                 Ok((entry, archive)) => writer.add_nested(entry, archive.rewound()?)?,
                 Err(error) => {
-                    tracing::warn!("the backup of the installation lacks {}: {error}", info.id);
+                    tracing::warn!("the backup of the installation doesn't include {}: {error}", info.id);
                     installation.missing.push(info.id.clone());
                 }
             }

@@ -57,7 +57,7 @@ pub enum EntryError {
     /// The entry has a newer format than this version can read. Holds the number of that format.
     #[error("it has format {0}, and this version only reads formats up to {NEWEST_FORMAT}")]
     LaterFormat(u32),
-    #[error("it describes another backup than the one in its name")]
+    #[error("it describes a different backup than its name says")]
     OtherId,
     #[error(transparent)]
     Corrupt(#[from] serde_json::Error),

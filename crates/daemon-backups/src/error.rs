@@ -20,13 +20,13 @@ pub enum BackupError {
         id: String,
     },
     /// The backup's deletion is scheduled.
-    #[error("{id} is being deleted: `strongroom backup undelete --id {id}` first")]
+    #[error("{id} is being deleted: run `strongroom backup undelete --id {id}` first")]
     BeingDeleted {
         /// The backup's ID.
         id: String,
     },
     /// An archive can't be embedded in a new backup, because it's only in the bucket and isn't cached.
-    #[error("the daemon hasn't downloaded its image from the bucket yet")]
+    #[error("the daemon hasn't downloaded the backup file from the bucket yet")]
     NotDownloaded,
     /// The backup has no scheduled deletion to cancel.
     #[error("{id} isn't being deleted: there is nothing to undo")]
@@ -44,7 +44,8 @@ pub enum BackupError {
     },
     /// `root.key` or `maker.key` differs from the key that the data directory has used so far.
     #[error(
-        "root.key or maker.key has changed, so your copies couldn't decrypt a new backup: see `strongroom status`"
+        "root.key or maker.key has changed, so your copies of the keys couldn't decrypt a new backup: see \
+         `strongroom status`"
     )]
     ChangedKeys,
     /// Another machine has rotated the root keys.
@@ -57,8 +58,8 @@ pub enum BackupError {
     TooLarge(std::io::Error),
     /// The root keys that the user provided don't open the archive. The string explains how they differ.
     #[error(
-        "the backup is refused: {0}. With --keys FOLDER, name the keys that the data directory had when it made the \
-         backup"
+        "the backup can't be used: {0}. Add --keys DIR, where DIR contains the keys that the data directory \
+         had when the backup was made"
     )]
     WrongKeys(&'static str),
     /// The daemon is stopping, and has already closed the stores of the AWS APIs.
@@ -66,7 +67,8 @@ pub enum BackupError {
     Stopping,
     /// The archive's file is missing, and there is no bucket or other machine to download it from.
     #[error(
-        "{} isn't there; if it was moved to a bucket, name that in [backups.bucket] of the configuration",
+        "{} isn't there; if the file was moved to a bucket, specify that bucket in [backups.bucket] of the \
+         configuration",
         path.display()
     )]
     ArchiveMissing {
@@ -75,8 +77,8 @@ pub enum BackupError {
     },
     /// No running machine has provided the archive.
     #[error(
-        "no running machine has the image of {id}: start the daemon on the machine that made it. If that machine \
-         is lost, use another backup"
+        "no running machine has the backup file of {id}: start the daemon on the machine that made the \
+         backup. If that machine is lost, use another backup"
     )]
     MachineUnreachable {
         /// The backup's ID.
@@ -121,9 +123,9 @@ pub enum BackupError {
 /// the new keys.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error(
-    "another machine has rotated the root keys, so this one makes no backups and creates no clusters: copy its \
-     root.key and maker.key to a directory here, and run `strongroom root-keys rotate --keys FOLDER`. If those keys \
-     are lost, add --force instead of --keys"
+    "another machine has rotated the root keys, so this machine makes no backups and creates no clusters: \
+     copy that machine's root.key and maker.key to a directory here, and run `strongroom root-keys rotate \
+     --keys DIR`. If those keys are lost, add --force instead of --keys"
 )]
 pub struct OutdatedKeysError;
 

@@ -130,7 +130,7 @@ impl Backups {
         if let Some(info) = last_backup
             && let Err(error) = self.catalog.mark_final(&info.id)
         {
-            tracing::warn!("the last backup of cluster {cluster} stays until somebody deletes it: {error}");
+            tracing::warn!("the last backup of cluster {cluster} will be kept until you delete it: {error}");
         }
     }
 

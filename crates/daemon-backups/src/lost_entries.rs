@@ -52,15 +52,20 @@ impl Backups {
 
         let id = info.id.clone();
         match self.catalog.relist(info) {
-            Ok(()) => tracing::warn!("{id} had lost its entry. It's listed again, and never expires"),
-            Err(error) => tracing::warn!("{id} has lost its entry, and can't be listed again: {error}"),
+            Ok(()) => tracing::warn!(
+                "{id} was missing from the list of backups. It's listed again, and never expires"
+            ),
+            Err(error) => {
+                tracing::warn!("{id} is missing from the list of backups, and can't be listed again: {error}")
+            }
         }
     }
 
     fn warn_about_unlisted_archive(&self, id: &str) {
         let path = self.catalog.archives().path(id);
         tracing::warn!(
-            "{} is in no list of backups: remove it, or inspect it with `strongroom backup verify --file {}`",
+            "{} isn't in the list of backups: remove the file, or inspect it with `strongroom backup verify \
+             --file {}`",
             path.display(),
             quoted_path(&path)
         );

@@ -34,7 +34,7 @@ pub struct BackupPolicy {
 
 /// The configured number of retention days is outside the range that CloudHSM allows.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("backups.retention_days is 7 to 379, not {0}")]
+#[error("backups.retention_days must be from 7 to 379, not {0}")]
 pub struct RetentionError(pub u32);
 
 impl Default for BackupPolicy {

@@ -49,8 +49,8 @@ pub enum ControlError {
     Refused(String),
     /// The daemon uses another version of the control protocol.
     #[error(
-        "the daemon of {0} has another version than this command: stop it with `kill {1}`, which loses no \
-         acknowledged change, and start this version with `{2}`",
+        "the daemon of {0} is a different version than this command: stop the daemon with `kill {1}`, which \
+         loses no acknowledged change, and start this version with `{2}`",
         home.display(),
         pid.as_deref().unwrap_or("PID"),
         CommandTarget::of_home(home).command("up")
@@ -62,14 +62,16 @@ pub enum ControlError {
         pid: Option<String>,
     },
     /// The response is of a different kind than the request should produce.
-    #[error("the daemon's response can't be read: restart it with `strongroom down` and `strongroom up`")]
+    #[error(
+        "the daemon's response can't be read: restart the daemon with `strongroom down` and `strongroom up`"
+    )]
     UnexpectedResponse,
     /// The path of the data directory is too long for a socket address.
     #[error(transparent)]
     PathTooLong(HomeError),
     /// The daemon didn't respond in time.
     #[error(
-        "the daemon of {} ({}) hasn't answered within {} seconds: stop it with `{}`, which loses no \
+        "the daemon of {} ({}) hasn't responded within {} seconds: stop it with `{}`, which loses no \
          acknowledged change, and start it again",
         home.display(),
         process.as_deref().unwrap_or("process id unknown"),
@@ -86,8 +88,8 @@ pub enum ControlError {
     },
     /// The current user has no permission to connect to the control socket.
     #[error(
-        "can't reach the daemon at {}: Permission denied. Only its user and root can manage it, so run the \
-         command as one of them",
+        "can't reach the daemon at {}: Permission denied. Only the daemon's user and root can manage it, so \
+         run the command as one of them",
         socket.display()
     )]
     Denied {

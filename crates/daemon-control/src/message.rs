@@ -545,7 +545,8 @@ pub enum RequestError {
 impl RequestError {
     pub(crate) fn version_mismatch() -> Self {
         Self::Failed(
-            "the command has another version than the daemon: use the version that the daemon has".to_owned(),
+            "the command is a different version than the daemon: use the same version as the daemon"
+                .to_owned(),
         )
     }
 }

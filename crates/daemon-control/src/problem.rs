@@ -1,6 +1,6 @@
 //! The control messages that report the problems of the daemon and its clusters, such as a full disk or a
 //! stopped node. `strongroom status` and the web console show them. `docs/reference/problems.md` lists them
-//! for users, under the name *troubles*.
+//! for users. The JSON output and the metrics call them *troubles*.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{NodeId, ReturnCode};

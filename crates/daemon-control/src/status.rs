@@ -146,5 +146,8 @@ pub fn ambiguous_label(label: &str, clusters: &[&str]) -> Option<(String, &'stat
     // to keep it from posing as such a command.
     let label = label.replace('`', "'");
     let problem = format!("The tokens of clusters {} have the same label {label:?}", clusters.join(" and "));
-    Some((problem, "Applications can't select one by its label, so use the slot or the serial number"))
+    Some((
+        problem,
+        "Applications can't tell these tokens apart by label, so use the slot or the serial number",
+    ))
 }

@@ -46,7 +46,8 @@ pub enum HomeError {
         mode: u32,
     },
     /// The path seems to be used for something other than Strongroom, and other users can access it.
-    #[error("{} isn't a data directory of strongroom, and other users can read it: choose a new directory with --home", path.display())]
+    #[error("{} isn't a Strongroom data directory, and other users can read it: choose a new directory with \
+         --home", path.display())]
     NoHome {
         /// The path that was given as the data directory.
         path: PathBuf,
@@ -78,7 +79,8 @@ pub enum HomeError {
         pid: Option<u32>,
     },
     /// The path of a socket is too long.
-    #[error("the path {} has {len} bytes, and a socket's path can have {max}: choose a shorter directory with --home", path.display())]
+    #[error("the path {} has {len} bytes, but a socket's path can have at most {max}: choose a shorter \
+         directory with --home", path.display())]
     PathTooLong {
         /// The path of the socket.
         path: PathBuf,

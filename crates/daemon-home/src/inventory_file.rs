@@ -105,7 +105,7 @@ impl InventoryFile {
         if state.is_saved
             && let Err(error) = &saved
         {
-            tracing::warn!("{} can't be written, and the daemon retries: {error}", self.path().display());
+            tracing::warn!("{} can't be written; the daemon will retry: {error}", self.path().display());
         }
         state.is_saved = saved.is_ok();
         result

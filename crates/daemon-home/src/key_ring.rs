@@ -295,7 +295,9 @@ impl KeyRing {
         // rotation took effect.
         let stored = KeyRingFile::read(home).unwrap_or_else(|| self.to_stored());
         if let Err(error) = finish_rotation(home, &stored) {
-            tracing::warn!("the key files can't be updated, and the next start retries: {error}");
+            tracing::warn!(
+                "the key files can't be updated; the daemon will retry at its next start: {error}"
+            );
         }
 
         let has_taken_effect = stored.matches(KeyFile::Root, &rotated.root);

@@ -59,7 +59,10 @@ impl KeyRingFile {
 
         write_if_changed(&primary, &json)?;
         if let Err(error) = write_if_changed(&copy, &json) {
-            tracing::warn!("{} can't be written, and the next start retries: {error}", copy.display());
+            tracing::warn!(
+                "{} can't be written; the daemon will retry at its next start: {error}",
+                copy.display()
+            );
         }
         Ok(())
     }

@@ -52,7 +52,7 @@ pub enum KeyCommandError {
     #[error("can't be run ({0})")]
     Io(#[from] io::Error),
     /// The command exited with a failure status.
-    #[error("has failed ({0}), and the daemon's log has its messages")]
+    #[error("has failed ({0}), and its error output is in the daemon's log")]
     Failed(ExitStatus),
     /// The command didn't exit within this number of seconds.
     #[error("was killed after its timeout of {0} s (`root_keys.timeout_seconds`)")]

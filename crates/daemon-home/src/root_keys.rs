@@ -34,7 +34,7 @@ pub enum KeyFile {
 pub enum KeyFileError {
     /// The file is missing, and existing data depends on its key.
     #[error(
-        "the file is missing, and what is in {} can't be read without it: restore it from your copy",
+        "the file is missing, and the data in {} can't be read without it: restore it from your copy",
         protected.display()
     )]
     Missing {
@@ -69,7 +69,8 @@ pub enum KeyFileError {
     Changed,
     /// A key from an external source doesn't match its ID in `keyring.json`. The string describes the source.
     #[error(
-        "the key from {0} isn't the one of this data directory: provide the newest keys there, and restart the daemon"
+        "the key from {0} doesn't belong to this data directory: provide the newest keys there, and restart \
+         the daemon"
     )]
     ChangedIn(String),
     /// The data directory was used with keys from an external source, but no such source is configured.
@@ -84,7 +85,7 @@ pub enum KeyFileError {
 #[derive(Debug, thiserror::Error)]
 pub enum OtherKeysError {
     /// The user's copy of a key file has the wrong length.
-    #[error("the given {file} is damaged, it has {len} bytes: use another copy")]
+    #[error("the given {file} is damaged (it has {len} bytes): use another copy")]
     Damaged {
         /// The name of the key file.
         file: &'static str,
@@ -94,8 +95,8 @@ pub enum OtherKeysError {
     /// The keys come from an external source, to which the daemon never writes. The string describes the
     /// source.
     #[error(
-        "the backup needs other root keys than those from {0}, and the daemon never writes keys: provide the backup's \
-         keys there, restart the daemon, and restore again"
+        "the backup needs different root keys than those from {0}, and the daemon never writes keys: \
+         provide the backup's keys there, restart the daemon, and restore again"
     )]
     External(String),
     /// The key files can't be replaced.
@@ -106,8 +107,8 @@ pub enum OtherKeysError {
     NotPutBack(io::Error),
     /// Only a restart can switch to the new keys.
     #[error(
-        "root.key or maker.key has changed since the daemon started: restart the daemon, which then uses the new keys. The former \
-         ones are in {}",
+        "root.key or maker.key has changed since the daemon started: restart the daemon to use the new \
+         keys. The previous keys are in {}",
         previous.display()
     )]
     NeedsRestart {

@@ -199,7 +199,8 @@ impl ListenerContext {
         if let Some(policy) = self.shared.token_policy.get()
             && !policy.is_authorized(&peer)
         {
-            let reason = "its user hasn't shown that it can read the token's directory";
+            let reason =
+                "the client's operating system user hasn't proved that it can read the token's directory";
             send_rejection(&Channel::plain(&stream), &Error::new(ReturnCode::TOKEN_NOT_PRESENT, reason));
             return self.log_disconnect(&peer, reason);
         }

@@ -25,8 +25,8 @@ pub enum MachinesError {
     },
     /// Another installation already uses this key prefix in etcd.
     #[error(
-        "{etcd} has the clusters of another installation: add this machine to it with `strongroom join`, or choose another \
-         key prefix, such as {etcd}/mine"
+        "{etcd} contains the clusters of another installation: add this machine to that installation with \
+         `strongroom join`, or choose another key prefix, such as {etcd}/mine"
     )]
     OtherInstallation {
         /// The address of etcd.
@@ -34,7 +34,7 @@ pub enum MachinesError {
     },
     /// This machine has no commit marker for the cluster, so it hasn't acknowledged any change that etcd
     /// could have lost.
-    #[error("this machine has no cluster {cluster} in etcd whose state it could miss")]
+    #[error("this machine has no cluster {cluster} that is stored in etcd, so there is no loss to accept")]
     NothingAcknowledged {
         /// The cluster's name.
         cluster: String,

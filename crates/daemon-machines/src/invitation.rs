@@ -59,22 +59,27 @@ pub(super) enum State {
 #[derive(Debug, thiserror::Error)]
 pub enum InvitationError {
     #[error(
-        "this isn't a complete invitation: copy all that `strongroom invite` has printed, from {TEXT_PREFIX} on"
+        "this isn't a complete invitation: copy everything that `strongroom invite` printed, starting with \
+         {TEXT_PREFIX}"
     )]
     Incomplete,
-    #[error("the invitation was used, and each is valid once: create another with `strongroom invite`")]
+    #[error(
+        "the invitation was used already, and can be used only once: create another with `strongroom invite`"
+    )]
     Used,
     #[error("the invitation has expired after an hour: create another with `strongroom invite`")]
     Expired,
     #[error(
-        "etcd has no such invitation: it may have expired, or this is another etcd; create another with `strongroom invite`"
+        "etcd has no such invitation: it may have expired, or may belong to a different etcd cluster; \
+         create another with `strongroom invite`"
     )]
     Unknown,
     #[error(
-        "another machine uses the invitation at this moment, and each is valid once: create another with `strongroom invite`"
+        "another machine is using the invitation right now, and it can be used only once: create another \
+         with `strongroom invite`"
     )]
     InUse,
-    #[error("the other machine refused the invitation: create another with `strongroom invite`")]
+    #[error("the other machine rejected the invitation: create another with `strongroom invite`")]
     Rejected,
 }
 

@@ -27,13 +27,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub enum JoinError {
     /// The data directory already belongs to an installation.
     #[error(
-        "{} has keys of its own, and a machine joins with a new data directory: choose one with --home",
+        "{} has keys of its own, but a machine needs a new data directory to join: choose one with --home",
         .0.display()
     )]
     HasKeys(PathBuf),
     /// No daemon of the installation responded in time.
     #[error(
-        "no daemon of the installation has answered within {} seconds: check that one runs, and try again",
+        "no daemon of the installation has responded within {} seconds: check that a daemon is running, and \
+         try again",
         RESPONSE_TIMEOUT.as_secs()
     )]
     NoDaemon,
@@ -41,7 +42,7 @@ pub enum JoinError {
     #[error("the other machine has sent a file that doesn't belong in a data directory")]
     ForeignFile,
     /// A request to etcd failed.
-    #[error("etcd doesn't answer: {0}")]
+    #[error("etcd doesn't respond: {0}")]
     Etcd(#[from] EtcdError),
     /// The response can't be decrypted.
     #[error(transparent)]

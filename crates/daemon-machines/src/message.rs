@@ -4,7 +4,7 @@ use strongroom_formats::{NEWEST as NEWEST_FORMAT, Stored, read, write};
 
 /// A message from another machine can't be decoded, probably because that machine runs another version.
 #[derive(Debug, thiserror::Error)]
-#[error("a message has another version: use one version on all machines")]
+#[error("a message comes from a different version of Strongroom: use the same version on all machines")]
 pub struct OtherVersionError;
 
 /// Encodes a message in the newest format.

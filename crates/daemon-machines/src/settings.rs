@@ -25,7 +25,7 @@ pub enum ConnectError {
     )]
     NeedsLinux,
     #[cfg(feature = "etcd")]
-    #[error("a certificate for etcd and its private key belong together: name both")]
+    #[error("a certificate for etcd and its private key belong together: specify both")]
     IncompleteClientCertificate,
     #[cfg(feature = "etcd")]
     #[error(transparent)]

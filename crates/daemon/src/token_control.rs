@@ -24,8 +24,8 @@ impl Handler for TokenControl {
         }
 
         if !is_allowed(&request) {
-            let message = "the daemon of a SoftHSM token has no backups, and its cluster has a fixed shape: copy or \
-                           delete the token's directory, or create a cluster with `strongroom up`";
+            let message = "the daemon of a SoftHSM token has no backups, and its cluster's structure is \
+                fixed: copy or delete the token's directory, or create a cluster with `strongroom up`";
             return Err(RequestError::Failed(message.to_owned()));
         }
         self.handler.handle(request)

@@ -84,7 +84,7 @@ impl TokenService {
         if storage.imported().is_some()
             && let Err(error) = process::disable_core_dumps()
         {
-            tracing::warn!("a core dump would have the token's keys: {error}");
+            tracing::warn!("a core dump would contain the token's keys: {error}");
         }
 
         let no_backups = BackupPolicy { every_hours: 0, ..BackupPolicy::default() };

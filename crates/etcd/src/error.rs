@@ -22,7 +22,7 @@ const REJECTIONS: [&str; 5] = [
 pub enum ConnectError {
     /// No member of the etcd cluster responds.
     #[error(
-        "etcd at {address} doesn't answer: {problem}; start it, or correct the address or the certificates"
+        "etcd at {address} doesn't respond: {problem}; start etcd, or fix the address or the certificates"
     )]
     NoResponse {
         /// The address of the etcd cluster.
@@ -35,7 +35,8 @@ pub enum ConnectError {
     Tls(#[from] TlsError),
     /// TLS is disabled, although a member isn't on the loopback interface.
     #[error(
-        "etcd at {member} would be reached without TLS: start it with TLS, and name the certificate of its CA with --store-ca"
+        "etcd at {member} would be reached without TLS: start etcd with TLS, and pass its CA certificate \
+         with --store-ca"
     )]
     TlsRequired {
         /// The member's address.

@@ -27,7 +27,7 @@ pub struct TlsFiles {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum TlsError {
     /// A client certificate is configured, but TLS is disabled because no CA is configured.
-    #[error("a certificate for etcd needs TLS: name the certificate of etcd's CA, too")]
+    #[error("a certificate for etcd needs TLS: also specify etcd's CA certificate")]
     MissingCa,
     /// A file can't be read.
     #[error("{} can't be read: {reason}", file.display())]
@@ -47,7 +47,7 @@ pub enum TlsError {
     },
     /// A file contains an encrypted private key.
     #[error(
-        "{} is protected by a passphrase: write it without one, with `openssl pkey -in FILE -out NEW`",
+        "{} is protected by a passphrase: create an unencrypted copy with `openssl pkey -in FILE -out NEW`",
         file.display()
     )]
     Encrypted {

@@ -141,7 +141,7 @@ impl CommitMarker {
             _ => Err(StoreError::damaged(
                 &self.path,
                 format!(
-                    "it knows of revision {} only, the store holds {}",
+                    "it records only revision {}, but the store holds revision {}",
                     acknowledged.revision, state.revision
                 ),
             )),
@@ -172,7 +172,10 @@ impl CommitMarker {
             return Ok(());
         }
 
-        tracing::info!(revision = state.revision, "the last commit before the crash is whole; kept");
+        tracing::info!(
+            revision = state.revision,
+            "the last commit before the crash is complete, so it was kept"
+        );
         self.record(state)
     }
 

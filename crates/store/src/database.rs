@@ -209,7 +209,7 @@ impl<'a> Scanner<'a> {
     fn finish_record(&mut self) -> Result<(), StoreError> {
         let Some(PartialRecord { key, value, parts_read }) = self.current.take() else { return Ok(()) };
         if parts_read != part_count(value.len()) {
-            return Err(self.corruption_error("a record doesn't have the parts that its size demands"));
+            return Err(self.corruption_error("a record's parts don't match its size"));
         }
 
         let hash = hash_record(&key, &value);

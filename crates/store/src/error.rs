@@ -21,7 +21,8 @@ pub enum StoreError {
     /// If the disk filled up during a write, the store is also poisoned, and the next commit returns
     /// [`Self::Poisoned`].
     #[error(
-        "no space to write {}: {needed} bytes must be free, {free} are; free some space, the store then resumes",
+        "no space to write {}: {needed} bytes must be free, but only {free} are; free some space, and the \
+         store will resume automatically",
         dir.display()
     )]
     Full {
@@ -79,14 +80,18 @@ pub enum StoreError {
         revision: Revision,
     },
     /// Another process has the store open.
-    #[error("{} is in use by another process; stop that one, or choose another home", dir.display())]
+    #[error(
+        "{} is in use by another process; stop that process, or choose another data directory",
+        dir.display()
+    )]
     Locked {
         /// The store's directory.
         dir: PathBuf,
     },
     /// A key, a value or a commit exceeds its limit, or a key is empty. Nothing has changed.
     #[error(
-        "a {what} of {size} bytes is outside the store's limits (at most {limit}, and keys aren't empty)"
+        "a {what} of {size} bytes is outside the store's limits (at most {limit} bytes, and a key can't be \
+         empty)"
     )]
     TooLarge {
         /// What exceeds its limit, such as `key`, `value` or `commit`.
@@ -122,7 +127,7 @@ pub enum StoreError {
         file: PathBuf,
     },
     /// An earlier error left the content of the disk unknown. The store accepts no more calls.
-    #[error("the store stopped after an earlier error, which is in the log; restart the daemon")]
+    #[error("the store stopped after an earlier error (see the daemon's log); restart the daemon")]
     Poisoned,
 }
 

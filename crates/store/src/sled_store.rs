@@ -337,5 +337,5 @@ impl fmt::Debug for Inner {
 
 /// Returns the error for a database whose state differs from the last commit of this process.
 fn state_mismatch_error(dir: &Path) -> StoreError {
-    StoreError::damaged(dir, "what is read isn't what this process wrote")
+    StoreError::damaged(dir, "the data on disk isn't what this process wrote")
 }

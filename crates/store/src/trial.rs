@@ -75,7 +75,7 @@ impl<T: Default> Trial<T> {
     pub(crate) fn repair(&self, dir: &Path) -> Result<(), StoreError> {
         let conf = dir.join("conf");
         if conf.exists() && !fs::read(&conf).is_ok_and(|found| found == self.conf) {
-            tracing::warn!("{} is damaged, and is written again: it holds no data", conf.display());
+            tracing::warn!("{} is damaged and will be rewritten; the file holds no data", conf.display());
             disk::remove(&conf)?;
         }
 

@@ -117,7 +117,8 @@ impl<W: Write> ChunkWriter<W> {
 
         if sealed.len() > MAX_CHUNK_SIZE || self.next.offset > MAX_ARCHIVE_SIZE as u64 {
             let message = format!(
-                "an image has at most {MAX_ARCHIVE_SIZE} bytes, and its files at most {MAX_CHUNK_SIZE}"
+                "a backup file can have at most {MAX_ARCHIVE_SIZE} bytes, and each file inside it at most \
+                 {MAX_CHUNK_SIZE}"
             );
             return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
         }

@@ -17,31 +17,31 @@ const SERIAL_LEN: usize = 16;
 /// A defect in an archive's content. The conversion to [`ClusterError`] inserts each text after "it has".
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 pub(super) enum Inconsistency {
-    #[error("its parts out of order")]
+    #[error("sections that are out of order")]
     PartsOutOfOrder,
-    #[error("two clusters with one name")]
+    #[error("two clusters with the same name")]
     DuplicateCluster,
-    #[error("one record of a cluster twice")]
+    #[error("a duplicate record in a cluster")]
     DuplicateClusterRecord,
     #[error("an invalid serial number")]
     InvalidSerial,
     #[error("an invalid user name")]
     InvalidUserName,
-    #[error("the failed logins of one user twice")]
+    #[error("two counts of failed logins for the same user")]
     DuplicateFailureCount,
-    #[error("two nodes with one number")]
+    #[error("two nodes with the same number")]
     DuplicateNode,
-    #[error("a node with a number that counts as unused")]
+    #[error("a node whose number was never assigned")]
     UnassignedNodeNumber,
-    #[error("records of other APIs than it lists")]
+    #[error("API records that don't match its list of APIs")]
     ApiListMismatch,
-    #[error("the records of one API twice")]
+    #[error("two sets of records for the same API")]
     DuplicateApi,
-    #[error("one record of an API twice")]
+    #[error("a duplicate record in an API")]
     DuplicateApiRecord,
-    #[error("two CAs with one name")]
+    #[error("two CAs with the same name")]
     DuplicateAuthority,
-    #[error("two files with one name")]
+    #[error("two files with the same name")]
     DuplicateFile,
 }
 

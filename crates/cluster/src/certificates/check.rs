@@ -49,7 +49,9 @@ pub(super) enum CertificateError {
         "{0} isn't self-signed, because its issuer isn't its subject: append the CAs above it, up to the root certificate"
     )]
     RootMissing(Input),
-    #[error("{0} is out of order: begin with the CA that has signed the request, and end with its root")]
+    #[error(
+        "{0} is out of order: start with the CA that signed the request, and end with the root certificate"
+    )]
     OutOfOrder(Input),
     #[error("{input} {error}: it must be signed by its own key")]
     BadRootSignature { input: Input, error: AuthorityError },
@@ -66,7 +68,8 @@ pub(super) enum CertificateError {
     #[error("{}", .0.message)]
     UnreadableKey(Error),
     #[error(
-        "the signed certificate has another key than the cluster: sign the request that the cluster shows now"
+        "the signed certificate has a different key than the cluster: sign the cluster's current signing \
+         request"
     )]
     WrongKey,
     #[error("the signed certificate is a CA certificate (CA:TRUE): sign the request without this extension")]
@@ -76,8 +79,9 @@ pub(super) enum CertificateError {
     #[error("{input} has expired ({validity}): create it again, and check this machine's clock")]
     Expired { input: Input, validity: String },
     #[error(
-        "Strongroom's clients would refuse the signed certificate, because {0}. They can't verify ECDSA with P-521 \
-         or SHA-512, and need serverAuth among any extended key usages: sign the cluster's request again"
+        "Strongroom's clients would reject the signed certificate, because {0}. They can't verify ECDSA \
+         with P-521 or SHA-512, and if the certificate lists extended key usages, they must include \
+         serverAuth: sign the cluster's request again"
     )]
     RejectedByClients(TlsError),
 }

@@ -60,9 +60,9 @@ impl Cluster {
         self.change_identity(|old| {
             if old.trust_anchor.as_deref() != Some(anchor) && !renewal.new_ca {
                 return Err(ClusterError::Rejected(format!(
-                    "this data directory lacks the CA that has certified cluster {0}: run `strongroom \
-                     cluster renew-certificate --cluster {0} --new-ca`, and give clients the file that it \
-                     prints",
+                    "this data directory doesn't have the CA that certified cluster {0}: run `strongroom \
+                     cluster renew-certificate --cluster {0} --new-ca`, and give clients the file whose \
+                     path the command prints",
                     self.name()
                 )));
             }

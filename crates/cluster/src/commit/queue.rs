@@ -154,6 +154,6 @@ impl Waiter {
 
 fn poisoned_error() -> CommitError {
     let message =
-        "the cluster stopped accepting changes after a bug, which is in the log: restart the daemon";
+        "the cluster stopped accepting changes because of a bug (see the daemon's log): restart the daemon";
     CommitError::Failed(Error::new(ReturnCode::DEVICE_ERROR, message))
 }

@@ -146,7 +146,7 @@ impl CommitCoordinator {
             if waited >= CATCH_UP_TIMEOUT {
                 return Err(Error::new(
                     ReturnCode::DEVICE_ERROR,
-                    "etcd doesn't report the changes of other machines: nothing was changed; try again",
+                    "etcd isn't reporting the changes made by other machines: nothing was changed; try again",
                 ));
             }
             if waited == CATCH_UP_TIMEOUT / 2 {

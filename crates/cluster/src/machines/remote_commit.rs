@@ -47,7 +47,7 @@ impl CommitDecoder<'_> {
             version == commit.revision && fingerprint == batch.fingerprint
         });
         if !is_complete {
-            return Err(ClusterError::Rejected(format!("revision {} lacks records", commit.revision)));
+            return Err(ClusterError::Rejected(format!("revision {} is missing records", commit.revision)));
         }
 
         // The committing daemon may have considered a local node disconnected, and recorded that the node

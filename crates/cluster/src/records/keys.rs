@@ -138,7 +138,7 @@ pub(crate) fn describe(bytes: &[u8]) -> &'static str {
         HANDLES => "the count of handles",
         MEMBERS => "the list of nodes",
         BACKUP => "the time of the last backup",
-        RESTORING => "the mark of a restore that hasn't ended",
+        RESTORING => "the marker of an unfinished restore",
         FINGERPRINT => "the record of the cluster's state",
         _ if bytes.starts_with(MACHINE_PREFIX) => "the record of a machine",
         [b'p', ..] => "the policy",
@@ -150,7 +150,7 @@ pub(crate) fn describe(bytes: &[u8]) -> &'static str {
         [b'f', ..] => "a node's count of wrong passwords",
         b"i" => "the record of the cluster's key and certificates",
         b"t" => "the record of the clients that are accepted",
-        [STALE_LETTER, ..] => "the note of what a node missed",
+        [STALE_LETTER, ..] => "the record of the changes that a node missed",
         _ => "a record of an unknown kind",
     }
 }

@@ -70,8 +70,8 @@ impl Members {
     pub(crate) fn without_node(&self, cluster: &str, node: NodeId) -> Result<Self, ClusterError> {
         if self.nodes == [node] {
             return Err(ClusterError::Rejected(format!(
-                "node {} is the last of cluster {cluster}, and a cluster needs at least one: nothing was changed; \
-                 `strongroom node add` adds another",
+                "node {} is the last node of cluster {cluster}, and a cluster needs at least one: nothing \
+                 was changed; run `strongroom node add` first",
                 node.0
             )));
         }
@@ -91,7 +91,7 @@ mod tests {
         let mut members = Members { nodes: vec![NodeId(0), NodeId(1)], next: 2, epoch: 1, is_hidden: false };
         members = members.without_node("c", NodeId(1)).unwrap();
         let last = members.without_node("c", NodeId(0)).unwrap_err().to_string();
-        assert!(last.contains("node 0 is the last of cluster c"), "{last}");
+        assert!(last.contains("node 0 is the last node of cluster c"), "{last}");
         for number in 2..=MAX_NODE_NUMBER {
             let (more, node) = members.with_new_node("c").unwrap();
             assert_eq!((node, more.epoch), (NodeId(number), members.epoch + 1));

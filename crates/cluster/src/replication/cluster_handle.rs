@@ -40,7 +40,7 @@ impl NodeClusterHandle {
         } else if self.link.is_connected() {
             format!("{name} can't reach etcd: nothing was changed; use a node on another machine")
         } else {
-            format!("{name} is disconnected from the others: nothing was changed; use another node")
+            format!("{name} is disconnected from the other nodes: nothing was changed; use another node")
         };
         Err(Error::new(ReturnCode::DEVICE_ERROR, message))
     }

@@ -48,8 +48,8 @@ impl Cluster {
         let _control = self.nodes.lock();
         if self.has_other_machines() {
             return Err(ClusterError::Rejected(format!(
-                "other machines serve cluster {}, and their logins would end: run `strongroom down` there, \
-                 rerun this command, and start them again",
+                "other machines serve cluster {}, and their logins would become invalid: run `strongroom \
+                 down` on those machines, rerun this command, and start their daemons again",
                 self.name()
             )));
         }
@@ -100,7 +100,9 @@ impl Cluster {
         self.coordinator.reseal(|open_meta, version| {
             let mut meta = open_meta.meta.clone();
             if meta.masking != *current_key {
-                return Err(ClusterError::Rejected("another machine has replaced it meanwhile".to_owned()));
+                return Err(ClusterError::Rejected(
+                    "another machine has replaced it in the meantime".to_owned(),
+                ));
             }
 
             for PreviousKey { key, replaced } in take(&mut meta.previous.masking) {

@@ -150,7 +150,7 @@ fn modified_or_truncated_image_is_refused() {
     let said = refusal(&later, &roots(1, 2));
     assert!(said.contains("format 200") && said.contains("Strongroom 10.20.30 or later"), "{said}");
     for other in [roots(9, 2), roots(1, 9), roots(2, 1)] {
-        assert!(refusal(&image, &other).contains("--keys FOLDER"));
+        assert!(refusal(&image, &other).contains("--keys DIR"));
     }
 }
 
@@ -166,7 +166,7 @@ fn image_with_duplicates_is_refused() {
     };
     assert!(of_clusters(&|clusters| clusters.push(cluster.snapshot())).contains("two clusters"));
     assert!(of_clusters(&|clusters| clusters[0].layout.nodes.push((0, None))).contains("two nodes"));
-    assert!(of_clusters(&|clusters| clusters[0].layout.next_node = 0).contains("counts as unused"));
+    assert!(of_clusters(&|clusters| clusters[0].layout.next_node = 0).contains("was never assigned"));
 
     let of_rest = |keys: &[u8], installation| {
         let records = keys.iter().map(|key| (vec![*key], Vec::new()));
@@ -179,8 +179,8 @@ fn image_with_duplicates_is_refused() {
     assert!(
         of_rest(&[1], Installation { files: vec![file(), file()], ..listed("kms") }).contains("two files")
     );
-    assert!(of_rest(&[1, 2, 1], listed("kms")).contains("one record of an API twice"));
-    assert!(of_rest(&[1], listed("cloudhsm")).contains("other APIs than it lists"));
+    assert!(of_rest(&[1, 2, 1], listed("kms")).contains("a duplicate record in an API"));
+    assert!(of_rest(&[1], listed("cloudhsm")).contains("don't match its list of APIs"));
 }
 
 #[test]

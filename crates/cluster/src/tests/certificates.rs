@@ -205,7 +205,7 @@ fn certificates_that_dont_fit_are_refused_and_say_what_to_mend() {
     customer.must(&format!(
         "x509 -req -in other.csr -CAcreateserial -out other.crt -days 10 -sha256 {by_customer}"
     ));
-    with_signed(customer.read("other.crt"), "another key than the cluster");
+    with_signed(customer.read("other.crt"), "a different key than the cluster");
     customer.sign("sha1.crt", &format!("-days 10 -sha1 {by_customer}"));
     with_signed(customer.read("sha1.crt"), "sha1WithRSAEncryption");
     customer.put("ca.ext", "basicConstraints=critical,CA:TRUE\n");
@@ -216,7 +216,7 @@ fn certificates_that_dont_fit_are_refused_and_say_what_to_mend() {
     );
     customer.sign("forged.crt", "-days 10 -sha256 -CA stranger.crt -CAkey stranger.key");
     with_signed(customer.read("forged.crt"), "doesn't verify");
-    with_signed(anchor.clone(), "another key than the cluster");
+    with_signed(anchor.clone(), "a different key than the cluster");
     with_signed(customer.read("cluster.csr"), "CERTIFICATE REQUEST");
     with_signed(String::new(), "is empty");
     with_signed("garbage".to_owned(), "isn't PEM");

@@ -103,7 +103,7 @@ fn nodes_are_added_and_removed_for_good() {
     assert_eq!((cluster.members(), epochs(&cluster)), (vec![ZERO, NodeId(2)], vec![3; 2]));
     cluster.remove_node(NodeId(2)).unwrap();
     let last = refusal(cluster.remove_node(ZERO));
-    assert!(last.contains("node 0 is the last of cluster default"), "{last}");
+    assert!(last.contains("node 0 is the last node of cluster default"), "{last}");
     assert_eq!(cluster.add_node().unwrap().id(), NodeId(3), "a number came back");
 }
 

@@ -24,9 +24,9 @@ use super::{BucketConfig, BucketError};
 const MAX_FILE_MIB: u64 = 16;
 
 /// The advice in errors about missing credentials.
-const HINT: &str = "give access_key_id and secret_access_key, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS_PROFILE, or \
-                    AWS_ROLE_ARN and AWS_WEB_IDENTITY_TOKEN_FILE in the daemon's environment. EC2 instance \
-                    roles, ECS task roles and EKS Pod Identity aren't supported";
+const HINT: &str = "specify access_key_id and secret_access_key, or set AWS_ACCESS_KEY_ID and \
+    AWS_SECRET_ACCESS_KEY, AWS_PROFILE, or AWS_ROLE_ARN and AWS_WEB_IDENTITY_TOKEN_FILE in the daemon's \
+    environment. EC2 instance roles, ECS task roles and EKS Pod Identity aren't supported";
 
 /// The source of a bucket's credentials.
 pub(super) enum CredentialSource {

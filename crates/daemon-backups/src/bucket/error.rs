@@ -32,7 +32,7 @@ pub enum BucketError {
         error: EndpointError,
     },
     /// A request to the bucket failed.
-    #[error("the bucket {bucket} doesn't {action} {key}: {error}; {}", error.hint(*action))]
+    #[error("a request to the bucket {bucket} to {action} {key} failed: {error}; {}", error.hint(*action))]
     Request {
         /// The bucket's endpoint and name.
         bucket: String,
@@ -84,11 +84,11 @@ pub enum Action {
 }
 
 impl fmt::Display for Action {
-    /// Writes the verb that completes "the bucket doesn't …" in [`BucketError::Request`].
+    /// Writes the verb that completes "a request to …" in [`BucketError::Request`].
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Upload => "take",
-            Self::Download => "give",
+            Self::Upload => "upload",
+            Self::Download => "download",
             Self::Delete => "delete",
         })
     }
@@ -141,8 +141,9 @@ impl RequestError {
             // "GetObject"), so the hint mentions both causes. `is_not_found` doesn't count this case: with
             // write-only credentials, each new backup would look lost, and would be replaced immediately.
             Self::Rejected { .. } if action == Action::Download && self.code() == Some("AccessDenied") => {
-                "the image may be lost, because without s3:ListBucket that is also the answer for a missing object: \
-                 allow s3:GetObject and s3:ListBucket to the credentials of [backups.bucket]"
+                "the backup file may be lost, because without s3:ListBucket, S3 returns the same error for \
+                 a missing object: grant s3:GetObject and s3:ListBucket to the credentials in \
+                 [backups.bucket]"
             }
             Self::Connection(error) if is_untrusted_certificate(error) => {
                 "install the system's CA certificates (ca-certificates), or set ca_file in [backups.bucket] of the \
@@ -151,7 +152,7 @@ impl RequestError {
             Self::Connection(ureq::Error::Timeout(_)) => {
                 "check the network and the endpoint in [backups.bucket], and try again"
             }
-            _ => "see [backups.bucket] of the configuration",
+            _ => "check [backups.bucket] in the configuration",
         }
     }
 }

@@ -169,7 +169,7 @@ impl RunningPlan {
 
     /// Returns the message with which the console attributes an event to its line in the plan.
     pub fn cause_of(&self, event: &DueEvent) -> String {
-        format!("Line {} of the fault plan from {} says so", self.fault_of(event).line, self.origin())
+        format!("Caused by line {} of the fault plan from {}", self.fault_of(event).line, self.origin())
     }
 
     /// Returns the phrase that identifies an event in the daemon's log.

@@ -112,8 +112,8 @@ impl ConnectionHandler<'_> {
                 "the session key was on node {node}, which has lost its session keys in a restart or a fault"
             ),
             ObjectLocation::Node(NodeId(node)) => format!(
-                "node {node} has no such session key: it may have been destroyed, or have ended with its \
-                 session or login"
+                "node {node} has no such session key: the key may have been destroyed explicitly, or when \
+                 its session or login ended"
             ),
         });
     }

@@ -159,9 +159,9 @@ impl ConnectionHandler<'_> {
     /// Returns the error to record for a call that lost its connection while it was blocked by a fault.
     pub(super) fn abandoned_error(&self) -> Error {
         if self.guard.is_closed() {
-            return Error::new(LOST_REPLY_CODE, "the node stopped before it answered");
+            return Error::new(LOST_REPLY_CODE, "the node stopped before it responded");
         }
-        Error::new(LOST_REPLY_CODE, "the client gave up before the node answered")
+        Error::new(LOST_REPLY_CODE, "the client closed the connection before the node responded")
     }
 
     /// Handles a request that only observes the application, as defined by

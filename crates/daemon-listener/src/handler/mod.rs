@@ -434,7 +434,7 @@ fn send_and_wipe(channel: &Channel<'_>, out: &mut Vec<u8>, long_data: Option<Lon
 
 /// Builds the error reply that replaces a reply that doesn't fit into a frame.
 fn too_long_reply(reply: &Reply) -> Reply {
-    let message = "the reply is too long for a message: request less data at a time";
+    let message = "the response is too long for one message: request less data at a time";
     Reply { result: Err(Error::new(ReturnCode::DEVICE_MEMORY, message)), ..*reply }
 }
 

@@ -18,8 +18,8 @@ use strongroom_wire::{
 use super::ConnectionHandler;
 use super::failures::display_name;
 
-const AMBIGUOUS_SEARCH_WARNING: &str =
-    "objects were left out, because several users have this label or ID: log in before the search";
+const AMBIGUOUS_SEARCH_WARNING: &str = "some objects were omitted, because several users have objects with \
+    this label or ID: log in before the search";
 
 /// The properties of a request that the timeline needs. They are copied before the request is executed,
 /// because the node consumes the request.

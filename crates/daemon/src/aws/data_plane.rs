@@ -101,7 +101,7 @@ impl DataPlane for DaemonDataPlane {
     fn certificates(&self, cluster: &str) -> Result<shapes::Certificates, DataPlaneError> {
         let certificates = self.manager.served(cluster).and_then(|service| service.certificates());
         let Some(certificates) = certificates else {
-            return Err(DataPlaneError::Failed(format!("cluster {cluster} has no certificates now")));
+            return Err(DataPlaneError::Failed(format!("cluster {cluster} currently has no certificates")));
         };
 
         Ok(shapes::Certificates {

@@ -147,7 +147,7 @@ impl ApiCertificates {
             _ => {
                 if home.api_ca().exists() {
                     tracing::warn!(
-                        "the AWS APIs have a new CA: give their clients {}",
+                        "the AWS APIs have a new CA: configure their clients to trust {}",
                         home.api_ca().display()
                     );
                 }

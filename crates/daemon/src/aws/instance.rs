@@ -199,7 +199,10 @@ impl Drop for RunningApis {
         if let Some(workers_exited) = &self.workers_exited
             && workers_exited.recv_timeout(WORKER_STOP_GRACE) == Err(RecvTimeoutError::Timeout)
         {
-            tracing::warn!("an HSM is still being created or deleted: the next start continues with it");
+            tracing::warn!(
+                "an HSM is still being created or deleted: the daemon will finish that work at its next \
+                 start"
+            );
         }
 
         // Stop the threads that apply other machines' changes last. As long as they run, other machines don't

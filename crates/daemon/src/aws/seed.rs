@@ -11,7 +11,8 @@ use super::Aws;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SeedingError {
     #[error(
-        "seed files are for tests: write `fault_plans = true` to the daemon's configuration, and restart it"
+        "seed files are for tests: to allow them, add `fault_plans = true` to the daemon's configuration \
+         and restart the daemon"
     )]
     NotForTests,
     #[error("the daemon doesn't serve KMS: `strongroom status` says why")]

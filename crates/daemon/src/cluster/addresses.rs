@@ -67,7 +67,8 @@ pub struct InterfaceError(Ipv4Addr);
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "it isn't a valid list of nodes' addresses ({0}): repair it, or remove it and addresses.copy to give the nodes new addresses"
+    "it isn't a valid list of nodes' addresses ({0}): repair the file, or delete both it and addresses.copy \
+     to give the nodes new addresses"
 )]
 struct CorruptFileError(serde_json::Error);
 
@@ -87,7 +88,7 @@ type Assignments = BTreeMap<String, BTreeMap<u16, SocketAddrV4>>;
 /// Why no address can be assigned to a node.
 #[derive(Debug, thiserror::Error)]
 pub enum AddressError {
-    #[error("node {node} of cluster {cluster} has the address {address}: choose another")]
+    #[error("node {node} of cluster {cluster} already uses the address {address}: choose another address")]
     Taken { address: Ipv4Addr, cluster: String, node: u16 },
     #[error(
         "no node can listen on {address} ({error}): choose an address of this machine whose port {} is free, such as one in \
@@ -98,11 +99,12 @@ pub enum AddressError {
     #[error("no address in 127.0.0.0/8 has port {port} free: set another network.port in the configuration")]
     NoLoopback { port: u16 },
     #[error(
-        "none of the configured network.addresses has a free port from {first} on{}: add an address, or change network.port",
+        "none of the configured network.addresses has a free port at or above {first}{}: add an address, or \
+         change network.port",
         last_error.as_ref().map(|(address, error)| format!(" ({address}: {error})")).unwrap_or_default()
     )]
     NoPort { first: u16, last_error: Option<(Ipv4Addr, io::Error)> },
-    #[error("{} can't be written, so the node got no address: {error}", file.display())]
+    #[error("{} can't be written, so no address was assigned to the node: {error}", file.display())]
     NotStored { file: PathBuf, error: io::Error },
 }
 
@@ -121,7 +123,7 @@ impl Addresses {
             Ok(text) => serde_json::from_slice(&text).or_else(|error| {
                 let error = HomeError::damaged(&file, CorruptFileError(error));
                 let Some(assigned) = copy.clone() else { return Err(error) };
-                tracing::warn!("{error}. Until then the nodes keep their last addresses");
+                tracing::warn!("{error}. Until then, the nodes keep their previous addresses");
                 Ok(assigned)
             })?,
             Err(error) if error.kind() == ErrorKind::NotFound => copy.clone().unwrap_or_default(),

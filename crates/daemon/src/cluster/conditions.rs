@@ -71,7 +71,7 @@ impl ClusterService {
         let cause = if !self.cluster.is_shared() {
             "The disk was slow, or many commits were queued"
         } else if commit.for_nodes > commit.for_store {
-            "Another machine didn't confirm it in time"
+            "Another machine didn't confirm the commit in time"
         } else {
             "etcd was slow"
         };
@@ -132,12 +132,14 @@ impl ClusterService {
 
         let cause = match machine {
             Some(machine) if state != NodeState::Running => {
-                Some(format!("Its machine {machine} has stopped it, or can't reach etcd"))
+                Some(format!("The machine {machine} has stopped the node, or can't reach etcd"))
             }
             Some(_) if reaches_etcd => None,
             Some(machine) => {
                 faults.push("may be down".to_owned());
-                Some(format!("Without etcd, this machine learns nothing of the machine {machine}"))
+                Some(format!(
+                    "This machine can't reach etcd, so it doesn't know the state of the machine {machine}"
+                ))
             }
             None if has_lost_etcd => {
                 state = NodeState::Disconnected;
@@ -204,7 +206,7 @@ fn describe_changes(old: &Condition, new: &Condition) -> Vec<(MarkKind, String)>
 
     if old.faults != new.faults {
         changes.push(match new.faults.as_slice() {
-            [] => (MarkKind::Recovery, "answers normally again".to_owned()),
+            [] => (MarkKind::Recovery, "responds normally again".to_owned()),
             faults => (MarkKind::Fault, faults.join(", and ")),
         });
     }

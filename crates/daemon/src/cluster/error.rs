@@ -14,7 +14,7 @@ use crate::cluster::addresses::AddressError;
 /// Why a cluster or one of its nodes can't be changed.
 #[derive(Debug, thiserror::Error)]
 pub enum ServiceError {
-    #[error("cluster {cluster} was removed meanwhile")]
+    #[error("cluster {cluster} was removed in the meantime")]
     Removed { cluster: String },
     #[error("cluster {cluster} has no node {}; its nodes are {}", node.0, format_numbers(nodes))]
     NoNode { cluster: String, node: NodeId, nodes: Vec<NodeId> },
@@ -24,7 +24,8 @@ pub enum ServiceError {
     )]
     NoTlsKey { cluster: String },
     #[error(
-        "node {} is the last of cluster {cluster}, so it can't be removed: run `strongroom node add` first",
+        "node {} is the last node of cluster {cluster}, so it can't be removed: run `strongroom node add` \
+         first",
         node.0
     )]
     LastNode { cluster: String, node: NodeId },
@@ -38,7 +39,7 @@ pub enum ServiceError {
     #[error(
         "node {} of cluster {cluster} wasn't removed: {error}{}",
         node.0,
-        listen_error.as_ref().map(|error| format!("; it can't listen any more either: {error}")).unwrap_or_default()
+        listen_error.as_ref().map(|error| format!("; it also can't listen again: {error}")).unwrap_or_default()
     )]
     NodeNotRemoved {
         cluster: String,
@@ -53,11 +54,14 @@ pub enum ServiceError {
     #[error("cluster {cluster} belongs to an AWS API, so it wasn't deleted: {hint}")]
     OwnedByApi { cluster: String, hint: &'static str },
     /// The daemon was asked to switch to a new CA, but only the customer can sign this cluster's certificate.
-    #[error("your own CA certifies cluster {cluster}: name a new one with `strongroom cluster initialize`")]
+    #[error(
+        "cluster {cluster} is certified by your own CA: to switch to a new CA, run `strongroom cluster \
+         initialize`"
+    )]
     CustomerCa { cluster: String },
     #[error("responses can be delayed by at most {MAX_DELAY_MS} ms, not {ms}")]
     DelayTooLong { ms: u32 },
-    #[error("{percent} % is more than all calls: give 0 to 100")]
+    #[error("the percentage of calls must be from 0 to 100, not {percent}")]
     PercentTooHigh { percent: u8 },
     #[error("{error}: {}", port_in_use_hint(*node))]
     PortTaken { node: NodeId, error: Box<HomeError> },

@@ -233,8 +233,9 @@ impl ClusterService {
         if strongroom_model::is_service_cluster(self.cluster.name()) {
             problems.extend(plan.evaluator.lines_that_need_calls().map(|line| {
                 format!(
-                    "the fault in line {line} waits for a PKCS#11 call, and the AWS API makes none: name an AWS \
-                     call, such as `function = \"kms:Sign\"`, or use an event without a condition, such as `stop = \"all\"`"
+                    "the fault in line {line} waits for a PKCS#11 call, but the AWS API makes no PKCS#11 \
+                     calls: specify an AWS call, such as `function = \"kms:Sign\"`, or use an event without \
+                     a condition, such as `stop = \"all\"`"
                 )
             }));
         }

@@ -70,7 +70,7 @@ impl ClusterService {
         server.serve(name, local, None, handler)?;
 
         *running = Some(server);
-        tracing::warn!("all clients of cluster {name} can cause its faults");
+        tracing::warn!("all clients of cluster {name} can inject faults into it");
         Ok(if hosts.is_empty() { None } else { Some(port) })
     }
 }

@@ -163,7 +163,7 @@ impl ClusterService {
         });
 
         if let Err(error) = published {
-            tracing::warn!("other machines don't know the addresses of the nodes here: {error}");
+            tracing::warn!("other machines don't know the addresses of this machine's nodes: {error}");
         }
     }
 
@@ -193,7 +193,7 @@ impl ClusterService {
         };
         if let Err(error) = changed {
             tracing::warn!(
-                "modules may number their slots wrongly, because {} is outdated: {error}",
+                "modules may assign the wrong slot numbers, because {} is outdated: {error}",
                 path.display()
             );
         }
@@ -350,13 +350,13 @@ impl ClusterService {
 
     /// Shows a backup in the console's timeline.
     pub(crate) fn mark_backup(&self, backup: &BackupInfo) {
-        let mark = Mark::new(MarkKind::Backup, format!("The daemon made {}", backup.id));
+        let mark = Mark::new(MarkKind::Backup, format!("The daemon created {}", backup.id));
         let cause = match backup.reason {
-            BackupReason::Requested | BackupReason::Copied => "Somebody requested it",
-            BackupReason::Activated => "The cluster had none",
+            BackupReason::Requested | BackupReason::Copied => "The backup was requested",
+            BackupReason::Activated => "The cluster had no backup yet",
             BackupReason::NodeAdded => "A node was about to be added",
             BackupReason::NodeRemoved => "A node was about to be removed",
-            BackupReason::Scheduled => "It was due",
+            BackupReason::Scheduled => "A scheduled backup was due",
         };
         self.interceptor.timeline.mark(mark.because(cause), Moment::now());
     }

@@ -89,7 +89,7 @@ impl ClusterService {
     /// Records a completed action in the audit logs. If writing fails, the logs write the record later.
     pub(super) fn record_action(&self, action: &OwnerAction) {
         if let Err(error) = self.logs.record_owner(self.cluster.name(), action) {
-            tracing::warn!("cluster {}: an audit record is written later: {error}", self.cluster.name());
+            tracing::warn!("cluster {}: an audit record will be written later: {error}", self.cluster.name());
         }
     }
 }

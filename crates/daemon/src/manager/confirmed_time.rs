@@ -130,7 +130,8 @@ impl State {
         if has_jumped {
             let days = (now - confirmed) / SECONDS_PER_DAY;
             tracing::info!(
-                "the clock is {days} days ahead of the last time seen, so deletions wait for a day"
+                "the clock is {days} days ahead of the last time that the daemon saw, so deletions are \
+                 postponed for a day"
             );
         }
         Self { seen: now, confirmed, since_jump }

@@ -55,7 +55,7 @@ pub enum ManagerError {
     Stopping,
     /// A new cluster was requested with users, although it must first be certified by the customer's CA.
     #[error(
-        "a cluster that needs its customer's certificate can't have users yet: leave their passwords out"
+        "a cluster that still needs its customer's certificate can't have users yet: omit their passwords"
     )]
     UsersBeforeCertificate,
     /// The named cluster has no certificates.
@@ -90,8 +90,8 @@ pub enum ManagerError {
     NoEtcd,
     /// Other machines need the records of the AWS APIs, which are still in the data directory at this path.
     #[error(
-        "the records of the AWS APIs are still in {}: run `strongroom down` and `strongroom up`, which moves them to etcd, and \
-         then this command again",
+        "the records of the AWS APIs are still in {}: run `strongroom down` and `strongroom up` to move \
+         them to etcd, then run this command again",
         .0.display()
     )]
     RecordsNotShared(PathBuf),

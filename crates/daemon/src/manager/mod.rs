@@ -340,7 +340,7 @@ impl ClusterManager {
     /// full disk must not block a recovery. The logs write the record later in that case.
     pub(crate) fn audit(&self, cluster: &str, action: &OwnerAction) {
         if let Err(error) = self.logs.record_owner(cluster, action) {
-            tracing::warn!("the audit log of cluster {cluster} gets a record later: {error}");
+            tracing::warn!("a record will be added to the audit log of cluster {cluster} later: {error}");
         }
     }
 

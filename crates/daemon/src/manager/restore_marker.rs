@@ -70,12 +70,14 @@ impl fmt::Display for RestoreMarker {
         match &self.corrupt_file {
             None => write!(
                 f,
-                "the restore of {} was interrupted: run the same `strongroom backup restore` again, which continues it",
+                "the restore of {} was interrupted: run the same `strongroom backup restore` command again \
+                 to resume it",
                 self.id
             ),
             Some(file) => write!(
                 f,
-                "the marker of a restore is damaged: repeat the last restore, or if that has ended, delete {}",
+                "the file that marks an unfinished restore is damaged: repeat the last restore or, if that \
+                 restore has finished, delete {}",
                 file.display()
             ),
         }

@@ -53,7 +53,7 @@ pub(super) fn open(home: &Home, source: &KeySource) -> Result<KeyRing, HomeError
     // ring's first key.
     let rotated = published_keys(home).and_then(|published| keys.rotated_elsewhere(home, &published));
     let rotated = rotated.ok_or_else(|| changed_key_error(home, &keys, KeyFile::Root))?;
-    tracing::info!("the root keys are those of another machine's rotation");
+    tracing::info!("switched to the root keys from a rotation on another machine");
     Ok(rotated)
 }
 
@@ -80,7 +80,7 @@ pub(super) fn save_key_ids(home: &Home, keys: &KeyRing, needs_other_keys: impl F
     } else if (KeyRing::is_saved(home) || !needs_other_keys())
         && let Err(error) = keys.save(home)
     {
-        tracing::warn!("the key ring can't be written, and the next start retries: {error}");
+        tracing::warn!("the key ring can't be written; the daemon will retry at its next start: {error}");
     }
 }
 
@@ -202,8 +202,9 @@ impl ClusterManager {
         if are_keys_in_use && own.changed().is_none() {
             let quarantine = self.put_keys_back(own).map_err(OtherKeysError::NotPutBack)?;
             tracing::warn!(
-                "somebody replaced root.key or maker.key, but the clusters need the former ones. The daemon has put them back. The \
-                 others are in {}: restore a backup with  --keys {}",
+                "root.key or maker.key was replaced, but the clusters need the previous keys, so the daemon \
+                 has put them back. The replacement keys are now in {}: to restore a backup with them, add \
+                 --keys {}",
                 quarantine.path().display(),
                 strongroom_os::terminal::quoted_path(quarantine.path())
             );
@@ -300,7 +301,7 @@ impl ClusterManager {
         self.backups.clear();
         self.use_keys(keys);
         tracing::info!(
-            "the data directory has the root keys of a backup now; the former ones are in {}",
+            "the data directory now uses the root keys of a backup; the previous keys are in {}",
             quarantine.path().display()
         );
         Ok(())

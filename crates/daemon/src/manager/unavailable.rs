@@ -94,8 +94,9 @@ impl UnavailableError {
             OpenError::InEtcd(MachinesError::Cluster { error: inner, .. })
                 if matches!(**inner, ClusterError::OtherRoot) =>
             {
-                cause += ". If another machine has rotated the root keys, copy them to a directory here, and run \
-                          `strongroom root-keys rotate --keys FOLDER`. Otherwise its first record is damaged";
+                cause += ". If another machine has rotated the root keys, copy them to a directory on this \
+                     machine, and run `strongroom root-keys rotate --keys DIR`. Otherwise, the cluster's \
+                     first record is damaged";
                 RecoveryHint::Restore
             }
             OpenError::Lost(_) | OpenError::LostInEtcd => RecoveryHint::RestoreOrGiveUp,
@@ -110,7 +111,7 @@ impl UnavailableError {
                 RecoveryHint::Retry
             }
             OpenError::Service(_) => {
-                cause += ". Correct that, and restart the daemon";
+                cause += ". Fix that problem, and restart the daemon";
                 RecoveryHint::InCause
             }
             OpenError::Start(StartError::Etcd(MachinesError::Cluster { error: inner, .. }))
@@ -166,23 +167,29 @@ impl fmt::Display for UnavailableError {
             RecoveryHint::InCause => Ok(()),
             RecoveryHint::Retry => f.write_str(". Nothing is lost, and the daemon retries every few seconds"),
             RecoveryHint::Accept => {
-                write!(f, ". The data needs no backup: {} serves it again", accept_command(&self.part))
+                write!(
+                    f,
+                    ". The data is intact, so no backup is needed: run {} to serve it again",
+                    accept_command(&self.part)
+                )
             }
             RecoveryHint::AcceptOlder => write!(
                 f,
-                ". What is left is newer than any backup here: {} serves that, and keeps a copy of the current files",
+                ". The remaining data is newer than any backup here: {} serves that data, and keeps a copy \
+                 of the current files",
                 accept_command(&self.part)
             ),
             RecoveryHint::Restore => {
                 write!(
                     f,
-                    ". {} replaces it with a backup, and keeps the current files",
+                    ". {} replaces the data with a backup, and keeps the current files",
                     self.restore_command()
                 )
             }
             RecoveryHint::RestoreOrAccept => write!(
                 f,
-                ". {} replaces it with a backup, and keeps the current files. To serve it as it is instead, run {}",
+                ". {} replaces the data with a backup, and keeps the current files. To serve the data as it \
+                 is instead, run {}",
                 self.restore_command(),
                 accept_command(&self.part)
             ),
@@ -193,9 +200,9 @@ impl fmt::Display for UnavailableError {
                 if let Part::Cluster(name) = &self.part {
                     let selection = format!("--cluster {name} --name NAME");
                     let restore = restore_from(self.backups.newest_with(&self.part), &selection);
-                    write!(f, ". {restore} restores the former under another name")?;
+                    write!(f, ". {restore} restores the previous cluster under another name")?;
                 }
-                write!(f, ". Then {} serves the one in etcd", accept_command(&self.part))
+                write!(f, ". Then {} serves the cluster that is in etcd", accept_command(&self.part))
             }
         }
     }
@@ -240,7 +247,7 @@ pub(crate) fn restore_file_command(name: &str, backups: &Backups) -> String {
 /// Formats a restore command. Without a known `backup`, the command has placeholders for an archive file.
 fn restore_from(backup: Option<Arc<BackupInfo>>, selection: &str) -> String {
     let source =
-        backup.map_or_else(|| "--file FILE --keys FOLDER".to_owned(), |backup| format!("--id {}", backup.id));
+        backup.map_or_else(|| "--file FILE --keys DIR".to_owned(), |backup| format!("--id {}", backup.id));
     format!("`strongroom backup restore {source} {selection}`")
 }
 
@@ -250,7 +257,7 @@ pub(crate) fn restore_or_give_up(part: &Part, restore: &str) -> String {
         Part::Cluster(name) => format!("`strongroom cluster delete --cluster {name}`"),
         Part::Api(_) | Part::Files => accept_command(part),
     };
-    format!("{restore} restores it. To give it up instead, run {give_up}")
+    format!("{restore} restores it. To accept the loss instead, run {give_up}")
 }
 
 fn accept_command(part: &Part) -> String {

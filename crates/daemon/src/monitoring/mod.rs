@@ -280,7 +280,7 @@ pub(crate) fn update_timelines(manager: &ClusterManager) {
         service.update_timeline();
         if let Some(distance) = &jump {
             let mark = Mark::new(MarkKind::Clock, format!("The system's clock jumped {distance}"));
-            let mark = mark.because("All earlier times moved with it");
+            let mark = mark.because("All earlier times in the timeline were shifted by the same amount");
             service.interceptor().timeline.mark(mark, Moment::now());
         }
     }

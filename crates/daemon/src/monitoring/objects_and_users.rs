@@ -84,7 +84,7 @@ fn id_attribute(object: &StoredObject) -> Option<Json> {
 pub(super) fn object(cluster: &Cluster, handle: Handle) -> Result<Json, SourceError> {
     let object = cluster.read(|state| state.token_object(handle).cloned()).ok_or_else(|| {
         SourceError::Missing(format!(
-            "cluster {} has no token object {}: somebody has deleted it, or it's a session object",
+            "cluster {} has no token object {}: the object was deleted, or it's a session object",
             cluster.name(),
             handle.reference()
         ))

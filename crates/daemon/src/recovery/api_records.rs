@@ -90,7 +90,10 @@ impl Recovery<'_> {
 
         let service = manager.apis()?.service(AwsApi::CloudHsm)?;
         let error = service.follow_restore(&absent).err()?;
-        Some(format!("The CloudHSM API may list other HSMs than its clusters have: {}", error.message))
+        Some(format!(
+            "The HSMs that the CloudHSM API lists may not match the nodes of its clusters: {}",
+            error.message
+        ))
     }
 }
 

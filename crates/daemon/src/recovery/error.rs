@@ -22,24 +22,24 @@ pub enum RecoveryError {
     #[error(transparent)]
     Interrupted(#[from] RestoreMarker),
     /// A restore has failed after it had already changed some clusters, API records or files.
-    #[error("the restore has stopped halfway: {0}. Then run the same command again, which continues it")]
+    #[error("the restore has stopped halfway: {0}. Then run the same command again to resume the restore")]
     Halfway(Box<Self>),
     /// The files of the named cluster can't be moved into the quarantine, the directory for replaced data.
-    #[error("the files of the former cluster {0} can't be moved away: {1}")]
+    #[error("the files of the previous cluster {0} can't be quarantined: {1}")]
     NotQuarantined(String, io::Error),
     /// The records of the named cluster can't be removed from etcd.
     #[error("cluster {0} in etcd wasn't replaced: {1}")]
     NotDiscarded(String, Box<StartError>),
     /// `strongroom store accept` names a cluster or an API that is being served normally.
     #[error(
-        "the daemon hasn't refused the store of {0}, so there is nothing to accept: see `strongroom status`"
+        "the daemon hasn't rejected the store of {0}, so there is nothing to accept: see `strongroom status`"
     )]
     NothingToAccept(Part),
     /// `strongroom store accept --files` finds no lost file.
     #[error("no CA or file is lost, so there is nothing to accept: see `strongroom status`")]
     NoLostFiles,
     /// The AWS APIs can't be stopped for a change of their records, or don't start again afterward.
-    #[error("the AWS APIs can't be restarted: {0}; run `strongroom down`, then this command again")]
+    #[error("the AWS APIs can't be restarted: {0}; run `strongroom down`, then run this command again")]
     Apis(RestartError),
     /// The root keys can't be replaced.
     #[error(transparent)]

@@ -320,7 +320,7 @@ impl Recovery<'_> {
                 let address = addresses.reclaim(name, NodeId(node), previous)?;
                 if address != previous {
                     warnings.push(format!(
-                        "Node {node} of cluster {name} listens on {address}, not on {previous} as before"
+                        "Node {node} of cluster {name} now listens on {address} instead of {previous}"
                     ));
                 }
             } else if is_managed_cluster(name) {
@@ -352,7 +352,7 @@ impl Recovery<'_> {
         })?;
         drop(service);
 
-        let cause = "it was to be replaced by a backup, which failed: restart the daemon".to_owned();
+        let cause = "an attempt to replace it with a backup failed: restart the daemon".to_owned();
         let part = Part::Cluster(name.to_owned());
         Ok(clusters
             .replace(name, UnavailableError::new(part, cause, RecoveryHint::InCause, self.manager.backups())))
@@ -382,7 +382,8 @@ impl Recovery<'_> {
         match marked.and_then(|()| deletion::finish_removal(home, name)) {
             Ok(()) => quarantine.undo(),
             Err(error) => tracing::error!(
-                "a restore of cluster {name} failed, and what is left of it can't be deleted: {error}. The former cluster is in {}",
+                "a restore of cluster {name} failed, and the partly restored files can't be deleted: \
+                 {error}. The previous cluster is in {}",
                 quarantine.path().display()
             ),
         }

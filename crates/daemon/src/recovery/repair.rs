@@ -56,7 +56,7 @@ impl Recovery<'_> {
             (Part::Api(api), Some(problem)) => self.accept_records(*api, problem)?,
         }
 
-        tracing::warn!("somebody has accepted the store of {part} as it is");
+        tracing::warn!("the store of {part} was accepted as it is");
         if belongs_to_cloudhsm_api(part)
             && let Some(warning) = self.sync_hsm_records(Vec::new())
         {
@@ -146,7 +146,7 @@ impl Recovery<'_> {
                 }
             }
             manager.remove_file_from_inventory(file);
-            tracing::warn!("somebody has given up {}", file.name());
+            tracing::warn!("the loss of {} was accepted", file.name());
         }
         quarantine.finish();
 
@@ -199,7 +199,7 @@ impl Recovery<'_> {
         // Create a backup without the cluster. If the inventory is ever lost, it's rebuilt from the newest
         // backup, and would otherwise list the cluster again.
         if let Err(error) = self.back_up_installation() {
-            tracing::warn!("the backup after that has failed: {error}");
+            tracing::warn!("the backup after the cluster's deletion failed: {error}");
         }
         Ok(directory)
     }

@@ -21,20 +21,20 @@ pub enum RotationError {
     /// The daemon can't generate the new keys, because its keys come from an external source. Holds a
     /// description of that source.
     #[error(
-        "the root keys come from {0}, and the daemon never writes them: create new ones with `strongroom root-keys \
-         generate --to FOLDER`, and add --keys FOLDER"
+        "the root keys come from {0}, and the daemon never writes them: create new keys with `strongroom \
+         root-keys generate --to DIR`, and add --keys DIR"
     )]
     NeedsKeys(String),
     #[error(
-        "the given root.key and maker.key must differ from each other and from all earlier keys: create new ones with \
-         `strongroom root-keys generate --to FOLDER`. Nothing was changed"
+        "the given root.key and maker.key must differ from each other and from all earlier keys: create new \
+         keys with `strongroom root-keys generate --to DIR`. Nothing was changed"
     )]
     NotNew,
     #[error("the new root keys can't be written: {0}. Nothing was changed")]
     NotWritten(io::Error),
     #[error(
-        "the new root keys are in use, so store copies of them, but a later step failed: {0}. Then restart the daemon, \
-         which finishes the rotation, and run `strongroom backup create`"
+        "the new root keys are in use, so store copies of them. However, a later step failed: {0}. Then \
+         restart the daemon to finish the rotation, and run `strongroom backup create`"
     )]
     Unfinished(Box<RecoveryError>),
 }

@@ -19,7 +19,8 @@ pub enum TokenServiceError {
     Damaged(String),
     /// SoftHSM wrote the token, and the files that Strongroom has added to it are corrupt or missing.
     #[error(
-        "{0}; restore the files strongroom.* from a copy, or move them away to get the token as SoftHSM left it"
+        "{0}; restore the strongroom.* files from a copy, or move them away to return the token to the \
+         state in which SoftHSM left it"
     )]
     DamagedAddition(String),
     /// The token can't be used at the moment, but its files may be intact.

@@ -29,11 +29,11 @@ use super::{TokenServiceError, uninitialized, user_name};
 const FIRST_NEW_HANDLE: u64 = 1 << 30;
 /// What warnings print in place of a name for an object in the overlay that was encrypted with another key.
 const UNREADABLE_CHANGE: &str =
-    "one in strongroom.changes: restore the earlier token.object, or move that file away";
-const UNPROTECTED_COPY: &str =
-    "strongroom.key there gives its keys without the PIN: log in once while it can be written";
-const DIVERGED: &str = "SoftHSM's files have changed or were restored, and the earlier changes in \
-                        strongroom.changes still apply: move that file away to get only SoftHSM's objects and PINs";
+    "an object in strongroom.changes: restore the earlier token.object, or move strongroom.changes away";
+const UNPROTECTED_COPY: &str = "its strongroom.key file exposes the token's keys without the PIN: to fix \
+    this, log in once with write access to that file";
+const DIVERGED: &str = "SoftHSM's files have changed or were restored, but the earlier changes in \
+    strongroom.changes still apply: move that file away to use only SoftHSM's objects and PINs";
 
 /// A token that SoftHSM wrote.
 pub(crate) struct ImportedToken {
@@ -182,8 +182,8 @@ impl ImportedToken {
         }
         if let Some(error) = state.overlay.compaction_error() {
             warnings.push(format!(
-                "an earlier PIN still decrypts strongroom.changes, because that file can't be rewritten ({error}): \
-                 log in once as its owner"
+                "an earlier PIN still decrypts strongroom.changes, because that file can't be rewritten \
+                 ({error}): log in once as the file's owner"
             ));
         }
         if state.copy.is_some() && !state.keys.is_empty() {
@@ -290,7 +290,7 @@ impl State {
             }
             (RecordKey::Object(handle), _) => Some(Edit::Delete(self.object_id(*handle))),
             (RecordKey::User(role, name), _) if *name != user_name(*role) => {
-                let message = "a token that SoftHSM wrote has only the users admin and app";
+                let message = "a token that SoftHSM created has only the users admin and app";
                 return Err(Error::new(ReturnCode::FUNCTION_NOT_SUPPORTED, message));
             }
             (RecordKey::User(role, _), Some(Record::User(user))) => {
@@ -319,7 +319,8 @@ impl State {
             .or_else(|| self.keys.get(&Role::Admin).filter(|keys| self.overlay.is_readable_with(keys)));
 
         keys.and_then(|keys| self.overlay.seal_pin(role, keys, &user.password, user.epoch)).ok_or_else(|| {
-            let message = "only the present user PIN decrypts strongroom.changes: change it with C_SetPIN";
+            let message =
+                "only the current user PIN decrypts strongroom.changes: change the PIN with C_SetPIN";
             Error::new(ReturnCode::FUNCTION_FAILED, message)
         })
     }

@@ -156,7 +156,7 @@ pub enum EtcdError {
     #[error("its database is full")]
     Full,
     /// etcd has compacted its history, and no longer has the requested revision.
-    #[error("it has deleted the history that was asked for")]
+    #[error("it has already compacted the requested history")]
     Compacted,
 }
 

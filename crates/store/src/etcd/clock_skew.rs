@@ -76,8 +76,9 @@ fn check_skews(skews: &[i64]) -> Result<(), StoreError> {
 
     if skews.iter().copied().all(is_excessive) {
         return Err(StoreError::Stopped(format!(
-            "this machine's clock is {seconds} seconds {direction} those of the other machines, so logins would \
-             end too early or too late: set it, for example with an NTP service, and start the daemon again"
+            "this machine's clock is {seconds} seconds {direction} those of the other machines, so logins \
+             would expire too early or too late: set the clock, for example with an NTP service, and start \
+             the daemon again"
         )));
     }
 

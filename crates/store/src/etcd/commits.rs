@@ -355,6 +355,7 @@ fn commit_revision(fence: &EtcdRecord, commit_id: [u8; 16]) -> Result<Option<Etc
 
 fn unknown_outcome_error(reason: &str) -> StoreError {
     StoreError::Etcd(format!(
-        "it doesn't answer ({reason}), so it's unknown whether the change was made: check it when etcd works again"
+        "it doesn't respond ({reason}), so it's unknown whether the change was made: check the result when \
+         etcd works again"
     ))
 }

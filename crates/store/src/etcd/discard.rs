@@ -32,8 +32,9 @@ impl EtcdStore {
             // the first read shows that its daemon is alive.
             if presences.iter().any(|presence| !initial.records.contains(presence)) {
                 return Err(StoreError::Stopped(
-                    "another machine still serves it from its memory, with the latest changes: run `strongroom backup create`, \
-                     `strongroom down` and `strongroom up` there, and then the command that `strongroom status` prints there"
+                    "another machine still serves it from memory, with the latest changes: on that machine, \
+                     run `strongroom backup create`, `strongroom down` and `strongroom up`, and then the \
+                     command that `strongroom status` prints"
                         .to_owned(),
                 ));
             }

@@ -277,7 +277,8 @@ impl EtcdStore {
             Err(error @ EtcdError::NoResponse(_)) => Err(error.into()),
             Err(error) => {
                 tracing::warn!(
-                    "the other machines can't be told that etcd lacks changes ({error}): stop their daemons"
+                    "the other machines can't be told that etcd is missing changes ({error}): stop their \
+                     daemons"
                 );
                 Ok(true)
             }
@@ -314,13 +315,14 @@ impl From<Mismatch> for StoreError {
     fn from(mismatch: Mismatch) -> Self {
         let cause = match mismatch {
             Mismatch::OtherEtcd => {
-                "etcd has another cluster ID, so it was replaced, or restored from a snapshot"
+                "etcd has a different cluster ID, so it was replaced, or restored from a snapshot"
             }
             Mismatch::LostHere => {
-                "etcd was restored from a snapshot, and lacks changes that this machine has acknowledged"
+                "etcd was restored from a snapshot, and is missing changes that this machine has acknowledged"
             }
             Mismatch::LostElsewhere => {
-                "etcd was restored from a snapshot, and lacks changes that another machine has acknowledged"
+                "etcd was restored from a snapshot, and is missing changes that another machine has \
+                 acknowledged"
             }
             Mismatch::Unverifiable => {
                 return Self::Stopped(format!(

@@ -153,7 +153,8 @@ pub(super) fn decode<T: Stored>(value: &[u8]) -> Result<T, StoreError> {
     let (format, content) = value.split_first().unwrap_or((&0, &[]));
     read(*format, content).map_err(|_| {
         StoreError::Etcd(format!(
-            "it has a record of format {format} that Strongroom {} can't read: use one version on all machines",
+            "it has a record of format {format} that Strongroom {} can't read: use the same version on all \
+             machines",
             env!("CARGO_PKG_VERSION")
         ))
     })

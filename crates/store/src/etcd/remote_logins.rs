@@ -123,7 +123,8 @@ impl EtcdStore {
             }
         }
 
-        let revision = *registration.get().ok_or_else(|| StoreError::Etcd("it doesn't answer".to_owned()))?;
+        let revision =
+            *registration.get().ok_or_else(|| StoreError::Etcd("it doesn't respond".to_owned()))?;
         Ok(RemoteLogin { revision, _registration: registration })
     }
 
@@ -185,7 +186,7 @@ impl EtcdStore {
                 return Ok(revision);
             }
         }
-        Err(StoreError::Etcd("it doesn't accept the list of this daemon's guests".to_owned()))
+        Err(StoreError::Etcd("it doesn't accept this daemon's list of logins from other machines".to_owned()))
     }
 
     /// Returns the daemons that the logout at `revision` need not wait for, because they haven't registered a

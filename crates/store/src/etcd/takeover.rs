@@ -99,8 +99,8 @@ impl EtcdStore {
             let response = self.read_metadata()?;
             if response.record(&self.keys.own_presence).is_some_and(|current| Some(current) != initial) {
                 return Err(StoreError::Stopped(format!(
-                    "another daemon with the id {} runs, probably from a copy of this data directory: stop one of them; \
-                     to add a machine, use `strongroom join` with a new data directory",
+                    "another daemon with the id {} is running, probably from a copy of this data directory: \
+                     stop one of them; to add a machine, use `strongroom join` with a new data directory",
                     self.daemon
                 )));
             }

@@ -181,7 +181,7 @@ impl FileStore {
     fn rewrite(&self, state: &mut State, temp_path: &Path) -> io::Result<()> {
         let mut file = files::create(temp_path, files::access(&self.path)?.mode, IfExists::Fail)?;
         if !files::copy_access(&self.path, &file)? {
-            return Err(io::Error::other("it would get another owner"));
+            return Err(io::Error::other("the compacted file would have a different owner"));
         }
 
         let records = state.content.records.iter().map(|(key, value)| (&key[..], Some(&value[..])));
@@ -196,7 +196,7 @@ impl FileStore {
 
         // Don't overwrite a file that another program has put in the store's place during the rewrite.
         if !state.matches(&File::open(&self.path)?) {
-            return Err(io::Error::other("it was replaced meanwhile"));
+            return Err(io::Error::other("it was replaced in the meantime"));
         }
         files::rename(temp_path, &self.path)?;
         state.set_end(end);

@@ -5,8 +5,8 @@ use strongroom_store::etcd::{Acknowledged, EtcdParts, MAX_CHECKPOINTS};
 use super::in_etcd::parts_at;
 use super::*;
 
-const LOST_HERE: &str = "lacks changes that this machine has acknowledged";
-const LOST_ELSEWHERE: &str = "lacks changes that another machine has acknowledged";
+const LOST_HERE: &str = "is missing changes that this machine has acknowledged";
+const LOST_ELSEWHERE: &str = "is missing changes that another machine has acknowledged";
 
 /// A machine, whose memo outlives its daemons.
 struct Machine {

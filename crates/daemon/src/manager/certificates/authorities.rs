@@ -48,8 +48,9 @@ pub enum AuthorityError {
     NotCreated { path: PathBuf, error: strongroom_model::Error },
     /// The key file is missing or corrupt, or another root key has encrypted it.
     #[error(
-        "{} is missing or damaged, or another root.key has sealed it: `strongroom status` says how to restore it \
-         or give it up. A cluster changes to a new CA with `strongroom cluster renew-certificate --new-ca`",
+        "{} is missing or damaged, or was encrypted with a different root.key: `strongroom status` explains \
+         how to restore the file or accept the loss. To switch a cluster to a new CA, run `strongroom \
+         cluster renew-certificate --new-ca`",
         path.display()
     )]
     NotOpened { path: PathBuf },

@@ -33,8 +33,9 @@ const MAX_SUSPENDED_PLANS: usize = 32;
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
     #[error(
-        "the daemon was started by `strongroom serve`, where faults can't be planned: write `fault_plans = true` to its \
-         configuration and restart it, or test with `strongroom up` or `strongroom run`"
+        "the daemon was started by `strongroom serve`, which doesn't allow fault plans by default: add \
+         `fault_plans = true` to the daemon's configuration and restart it, or test with `strongroom up` or \
+         `strongroom run`"
     )]
     NotAllowed,
     #[error("the fault plan: {0}")]
@@ -43,12 +44,16 @@ pub enum PlanError {
     NoThread(io::Error),
     #[error("{MAX_SUSPENDED_PLANS} plans are nested already: run `strongroom fault clear`")]
     TooDeep,
-    #[error("remote clients can nest plans only after `up --daemon-wide-faults`: leave --nested out")]
+    #[error(
+        "remote clients can nest plans only if the cluster was started with `up --daemon-wide-faults`: omit \
+         --nested"
+    )]
     RemoteNesting,
     #[error("remote faults: {0}")]
     Remote(io::Error),
     #[error(
-        "can't list the objects of cluster {cluster}, since none of its nodes runs: run `strongroom fault clear`, or start a node"
+        "can't list the objects of cluster {cluster}, because none of its nodes is running: run `strongroom \
+         fault clear`, or start a node"
     )]
     NoNode { cluster: String },
 }
@@ -65,7 +70,7 @@ pub(crate) enum FaultScope {
 /// Why an event of a plan can't start or end.
 #[derive(Debug, thiserror::Error)]
 enum EventError {
-    #[error("cluster {cluster} has its changes in etcd")]
+    #[error("cluster {cluster} is stored in etcd, not on this machine's disk")]
     NoDisk { cluster: String },
     #[error("cluster {cluster} has no backup")]
     NoBackup { cluster: String },
@@ -181,7 +186,7 @@ impl ClusterManager {
         let running = self.start_plan(&service, plan, source, text).map_err(PlanError::NoThread)?;
 
         let mark = Mark::new(MarkKind::Plan, "A fault plan was loaded");
-        let mark = mark.because(format!("It comes from {}", running.origin()));
+        let mark = mark.because(format!("The plan comes from {}", running.origin()));
         service.interceptor().timeline.mark(mark, running.loaded());
         if scope == FaultScope::Cluster {
             *service.confined_plan.lock() = Arc::downgrade(&running);
@@ -284,7 +289,8 @@ impl ClusterManager {
             let neighbors = Neighbors { clusters: !is_service_cluster(name), ..self.neighbors_of(cluster) };
             if is_loaded && plan.evaluator.plan().check_confined(neighbors).is_err() {
                 tracing::warn!(
-                    "the remote fault plan of cluster {cluster} ends, because it would affect cluster {name}"
+                    "the remote fault plan of cluster {cluster} was cleared, because it would affect \
+                     cluster {name}"
                 );
                 // Ignore an error. Clearing fails only if the cluster is gone, and then its plan is gone too.
                 let _ = self.clear_plan(cluster);

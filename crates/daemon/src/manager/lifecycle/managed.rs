@@ -53,7 +53,8 @@ impl ClusterManager {
             // An archive can contain several clusters. Select the one that the backup is listed under.
             let index =
                 archive.clusters.iter().position(|cluster| cluster.lineage().serial == archive.header.serial);
-            let index = index.ok_or_else(|| ClusterError::Backup("it isn't of a cluster".to_owned()))?;
+            let index =
+                index.ok_or_else(|| ClusterError::Backup("it isn't a backup of a cluster".to_owned()))?;
 
             let options = RestoreOptions {
                 is_in_place: archive.clusters[index].layout.name == name,
@@ -171,7 +172,8 @@ impl ClusterManager {
         match deletion::remove(&self.home, name) {
             Ok(()) => tracing::info!("removed cluster {name}"),
             Err(error) => tracing::warn!(
-                "cluster {name} was removed, but {} can't be deleted; the next start retries: {error}",
+                "cluster {name} was removed, but {} can't be deleted; the daemon will retry at its next \
+                 start: {error}",
                 self.home.cluster(name).display()
             ),
         }

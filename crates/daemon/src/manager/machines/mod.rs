@@ -33,7 +33,7 @@ use crate::manager::{ClusterManager, ManagerError, StartError};
 pub enum MoveError {
     #[error("another machine has a cluster with this name in etcd")]
     NameTaken,
-    #[error("the AWS APIs of other machines use it: run `strongroom down` there first")]
+    #[error("the AWS APIs on other machines use the cluster: run `strongroom down` on those machines first")]
     UsedByOthers,
     /// The files of a removed cluster with this name can't be deleted.
     #[error(transparent)]
@@ -174,7 +174,9 @@ fn finish_move(
         return Ok(Location::Home);
     };
     if !Cluster::is_left_over(&snapshot, &local, &keys.roots()) {
-        tracing::warn!("another machine has created a cluster {name}, too: this one serves its own");
+        tracing::warn!(
+            "another machine has also created a cluster {name}: this machine keeps serving its own cluster"
+        );
         return Ok(Location::Home);
     }
 
@@ -187,7 +189,10 @@ fn finish_move(
             .map_err(|error| HomeError::io("remove", &home.cluster(name), error))?;
         Location::Etcd
     } else {
-        tracing::warn!("the move of cluster {name} was interrupted: it's still in {}", home.path().display());
+        tracing::warn!(
+            "the move of cluster {name} was interrupted: the cluster is still in {}",
+            home.path().display()
+        );
         drop(store);
         stores.remove(name)?;
         Location::Home
@@ -215,7 +220,7 @@ pub(super) fn share_backups(
         // Replace the corrupt list with an empty one. Nothing is lost, because each machine has the whole
         // list, and adds the missing entries again.
         if let Some(corrupt) = stores.damaged_records(BACKUPS)? {
-            tracing::warn!("the list of backups in etcd is damaged, and is written again");
+            tracing::warn!("the list of backups in etcd is damaged, so the daemon is rewriting it");
             corrupt.replace(Snapshot::default())?;
         }
         store = stores.records(BACKUPS)?;
@@ -329,7 +334,9 @@ impl ClusterManager {
 
         let removed = deletion::mark(&self.home, name).and_then(|()| deletion::remove(&self.home, name));
         if let Err(error) = removed.and_then(|()| fs::remove_file(&marker)) {
-            tracing::warn!("the next start deletes what is left of cluster {name} here: {error}");
+            tracing::warn!(
+                "the remaining local files of cluster {name} will be deleted at the next start: {error}"
+            );
         }
 
         // Clients on other machines need TCP addresses to reach the nodes.

@@ -36,7 +36,8 @@ pub(crate) enum Opened {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
     #[error(
-        "its name was {original} when it was created: rename {} and its .witness file back, and restart the daemon",
+        "its name was {original} when it was created: rename {} and its .witness file back to that name, \
+         and restart the daemon",
         path.display()
     )]
     Renamed { original: String, path: PathBuf },
@@ -48,15 +49,19 @@ pub(crate) enum OpenError {
     )]
     Lost(PathBuf),
     #[error(
-        "etcd has neither the cluster nor a record of its deletion, so etcd was probably restored from a snapshot \
-         that lacks the cluster"
+        "etcd contains neither the cluster nor a record of its deletion, so etcd was probably restored from \
+         a snapshot that doesn't include the cluster"
     )]
     LostInEtcd,
     #[error(
-        "etcd has another cluster of that name than the one that was served last, which nobody has deleted"
+        "etcd contains a different cluster with this name, although the cluster that this machine last \
+         served was never deleted"
     )]
     OtherClusterInEtcd,
-    #[error("{} holds another cluster of that name than the one that was served last", .0.display())]
+    #[error(
+        "{} contains a cluster with this name, but not the cluster that the daemon last served",
+        .0.display()
+    )]
     OtherCluster(PathBuf),
     #[error("{}{error}", path_prefix(path, error))]
     Unreadable { path: PathBuf, error: ClusterError },
@@ -159,7 +164,8 @@ fn classify_error(name: &str, path: PathBuf, error: ClusterError) -> Result<Open
     match error {
         ClusterError::Empty => {
             tracing::warn!(
-                "cluster {name} isn't served, because the command that creates or restores it was interrupted: repeat it"
+                "cluster {name} isn't served, because the command that creates or restores it was \
+                 interrupted: run that command again"
             );
             Ok(Opened::Incomplete)
         }

@@ -60,5 +60,6 @@ fn describe_failing_calls(api: &str, calls: &FailingCalls) -> Problem {
 
     let text = format!("{} of {api}:{operation} failed with {}", counted(*count, "call"), exception.name);
     let message = neutralize_commands(exception.message.trim_end_matches('.'));
-    Problem::new(severity, text, About::AwsCalls).because(format!("The last came from {peer}: {message}"))
+    Problem::new(severity, text, About::AwsCalls)
+        .because(format!("The last call came from {peer}: {message}"))
 }

@@ -31,8 +31,8 @@ pub(super) fn corrupt_archives(manager: &ClusterManager) -> Option<Problem> {
     let (id, damage) = corrupt.last()?;
 
     let text = match corrupt.len() {
-        1 => format!("The image of {id} is damaged"),
-        count => format!("The images of {count} backups are damaged, the newest is {id}"),
+        1 => format!("The backup file of {id} is damaged"),
+        count => format!("The files of {count} backups are damaged (the newest is {id})"),
     };
     let cause = format!(
         "{damage}. Check the disk, then run `strongroom backup create` and `strongroom backup delete --id {id}`"
@@ -46,12 +46,12 @@ pub(super) fn unavailable_archives(manager: &ClusterManager) -> Option<Problem> 
     let id = ids.last()?;
 
     let text = match ids.len() {
-        1 => format!("No running machine has the image of {id}"),
-        count => format!("No running machine has the images of {count} backups, the newest is {id}"),
+        1 => format!("No running machine has the backup file of {id}"),
+        count => format!("No running machine has the files of {count} backups (the newest is {id})"),
     };
     let cause = format!(
-        "Start the daemon on the machine that made it. If that machine is lost, run `strongroom backup create` and \
-         `strongroom backup delete --id {id}`"
+        "Start the daemon on the machine that made the backup. If that machine is lost, run `strongroom \
+         backup create` and `strongroom backup delete --id {id}`"
     );
     Some(Problem::of_daemon(Severity::Warning, text, cause))
 }
@@ -65,7 +65,10 @@ pub(super) fn missing_parts(manager: &ClusterManager) -> Option<Problem> {
         return None;
     }
 
-    let text = format!("The newest backup of the installation lacks {}", newest.parts.missing.join(" and "));
-    let cause = "When that works again, run `strongroom backup create`";
+    let text = format!(
+        "The newest backup of the installation doesn't include {}",
+        newest.parts.missing.join(" and ")
+    );
+    let cause = "Once the missing data can be read again, run `strongroom backup create`";
     Some(Problem::of_daemon(Severity::Warning, text, cause))
 }

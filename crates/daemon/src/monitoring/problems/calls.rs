@@ -95,16 +95,19 @@ pub(super) fn problem(ErrorGroup { latest, last, count, .. }: &ErrorGroup, now: 
     let severity = if is_severe { Severity::Bad } else { Severity::Warning };
 
     let text = format!("{} failed with {code}", counted(*count, "call"));
-    let user = latest.user.as_ref().map(|user| format!(" of {user}")).unwrap_or_default();
+    let user = latest.user.as_ref().map(|user| format!(" by {user}")).unwrap_or_default();
     let key = match latest.key.as_deref() {
         None => String::new(),
-        Some("") => " with a key without a label".to_owned(),
+        Some("") => " with an unlabeled key".to_owned(),
         Some(label) => format!(" with the key {}", abbreviate(label)),
     };
     let reason = latest.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
 
     Problem {
-        cause: Some(neutralize_commands(&format!("The last was {}{user}{key}{reason}", latest.function))),
+        cause: Some(neutralize_commands(&format!(
+            "The last call was {}{user}{key}{reason}",
+            latest.function
+        ))),
         ..Problem::new(severity, text, About::Result(code))
     }
 }

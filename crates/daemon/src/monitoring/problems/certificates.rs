@@ -25,7 +25,11 @@ pub(super) fn daemon_problems(manager: &ClusterManager) -> Vec<Problem> {
     let remaining_count = expiring.count() as u64;
     if remaining_count > 0 {
         let text = format!("Renewal is due for {}", counted(remaining_count, "more certificate"));
-        problems.push(Problem::of_daemon(Severity::Warning, text, "The metrics list all"));
+        problems.push(Problem::of_daemon(
+            Severity::Warning,
+            text,
+            "The metrics list the expiry time of every certificate",
+        ));
     }
     problems
 }
@@ -63,8 +67,8 @@ fn hint(kind: CertificateKind, cluster: Option<&Cluster>) -> String {
             let name = cluster.map(Cluster::name).unwrap_or_default();
             if cluster.is_some_and(Cluster::has_customer_ca) {
                 format!(
-                    "Sign the request of `strongroom cluster certificates --cluster {name} --save DIR`, and \
-                     install the certificate with `strongroom cluster initialize`"
+                    "Save the signing request with `strongroom cluster certificates --cluster {name} --save \
+                     DIR`, sign it, and install the certificate with `strongroom cluster initialize`"
                 )
             } else {
                 format!("Run `strongroom cluster renew-certificate --cluster {name}`")
@@ -74,11 +78,13 @@ fn hint(kind: CertificateKind, cluster: Option<&Cluster>) -> String {
             "Register a new trust anchor, renew the clients' certificates, and deregister this one".to_owned()
         }
         CertificateKind::EtcdClient | CertificateKind::XksProxy => {
-            "Replace its file, and restart the daemon".to_owned()
+            "Replace the certificate file, and restart the daemon".to_owned()
         }
-        CertificateKind::PrivateCa => "An expired CA has no CRL and no OCSP. Import a new certificate with \
-            ImportCertificateAuthorityCertificate, or delete the CA"
-            .to_owned(),
+        CertificateKind::PrivateCa => {
+            "An expired CA provides no CRL and no OCSP responses. Import a new certificate with \
+             ImportCertificateAuthorityCertificate, or delete the CA"
+                .to_owned()
+        }
     }
 }
 

@@ -20,7 +20,7 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
         Err(error @ ConfigError::Invalid { .. })
             if read_intact(ListedFile::ClientConfig, &path).is_some() =>
         {
-            let text = "Applications can't use the clients' configuration";
+            let text = "Applications can't use the client configuration";
             vec![Problem::of_daemon(Severity::Warning, text, neutralize_commands(&error.to_string()))]
         }
         Err(_) => Vec::new(),
@@ -46,8 +46,8 @@ fn slot_conflicts(manager: &ClusterManager, config: Config, path: &Path) -> Vec<
         {
             let text = format!("Cluster {name} has slot {here} here, but slot {recorded} on another machine");
             let hint = format!(
-                "A slot's number, and a command without --cluster, can mean different clusters. Give the tables in {} \
-                 the same order on all machines",
+                "The same slot number, or a command without --cluster, can refer to different clusters on \
+                 different machines. Put the tables in {} in the same order on all machines",
                 path.display()
             );
             problems.push(Problem::of_daemon(Severity::Warning, text, hint));

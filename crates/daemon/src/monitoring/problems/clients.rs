@@ -28,10 +28,11 @@ fn group_by_reason(mut rejections: Vec<Incident>) -> Vec<Problem> {
         let times = counted(group.iter().map(|rejection| rejection.count).sum(), "time");
 
         let (text, cause) = match group.len() {
-            1 => (format!("A client was refused {times}"), format!("It's {peer}: {detail}")),
-            clients => {
-                (format!("{clients} clients were refused {times}"), format!("The last was {peer}: {detail}"))
-            }
+            1 => (format!("A client was refused {times}"), format!("The client is {peer}: {detail}")),
+            clients => (
+                format!("{clients} clients were refused {times}"),
+                format!("The last client was {peer}: {detail}"),
+            ),
         };
         let cause = neutralize_commands(&cause);
         problems.push(Problem::new(Severity::Warning, text, About::Cluster).because(cause));
@@ -48,14 +49,14 @@ pub(super) fn with_failed_logins(mut problem: Problem, clients: &Clients, user: 
         .into_iter()
         .filter(|login| user.is_none_or(|user| user == login.detail))
         .take(MAX_OF_KIND)
-        .map(|Incident { peer, detail, count, .. }| format!("{count} of {detail} from {peer}"))
+        .map(|Incident { peer, detail, count, .. }| format!("{count} as {detail} from {peer}"))
         .collect();
 
     if !sources.is_empty()
         && let Some(cause) = &mut problem.cause
     {
         *cause = format!(
-            "{cause}. Failed logins since the cluster's start: {}",
+            "{cause}. Failed logins since the cluster started: {}",
             neutralize_commands(&sources.join("; "))
         );
     }

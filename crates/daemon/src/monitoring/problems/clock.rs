@@ -17,8 +17,8 @@ pub(super) fn problem(manager: &ClusterManager) -> Option<Problem> {
         return None;
     }
 
-    let text = format!("The clock is {days} days ahead of the last time that the daemon knows");
-    let cause = "Keys and backups whose deletion is due stay until the daemon has run for 24 hours. Correct the \
-                 clock, or run `strongroom clock confirm` if it's right";
+    let text = format!("The clock is {days} days ahead of the last time that the daemon saw");
+    let cause = "Keys and backups that are due for deletion are kept until the daemon has run for 24 hours. \
+        Fix the clock, or run `strongroom clock confirm` if the time is right";
     Some(Problem::of_daemon(Severity::Warning, text, cause))
 }

@@ -37,8 +37,8 @@ pub(super) fn problems(
     problems.extend(own_api_problems.map(|problem| apis::from_service(manager, problem, About::Cluster)));
 
     if service.allows_daemon_wide_faults() {
-        let text = "Its clients can cause faults in the whole daemon".to_owned();
-        let cause = "`up` had --daemon-wide-faults. The permission ends with the daemon";
+        let text = "This cluster's clients can cause faults in the whole daemon".to_owned();
+        let cause = "`up` was run with --daemon-wide-faults. The permission lasts until the daemon stops";
         problems.push(Problem::new(Severity::Warning, text, About::Cluster).because(cause));
     }
 
@@ -76,7 +76,7 @@ fn fault_and_call_problems(manager: &ClusterManager, service: &ClusterService) -
         && !events.iter().any(|(event, _, cause)| is_reported(event, cause, &nodes))
     {
         let problem = Problem::new(Severity::Warning, "A fault plan is loaded".to_owned(), About::Plan);
-        let problem = problem.because(format!("It comes from {origin}"));
+        let problem = problem.because(format!("The plan comes from {origin}"));
         symptoms.push(Observation { cause: None, problem, since: Some(plan.loaded()) });
     }
 
@@ -140,7 +140,10 @@ fn call_symptoms<'a>(
     for (cause, errors) in groups.into_iter().take(MAX_OF_KIND) {
         let mut problem = calls::problem(&errors, now);
         if let Some(Cause::PlanLine(line)) = cause {
-            add_sentence(&mut problem, &format!("It met line {line} of the fault plan from {origin}"));
+            add_sentence(
+                &mut problem,
+                &format!("The call triggered line {line} of the fault plan from {origin}"),
+            );
         } else if calls::is_wrong_login(errors.latest.result) {
             problem = with_failed_logins(problem, &service.interceptor().clients, None);
         }

@@ -18,13 +18,13 @@ pub(super) fn problem(space: Space, path: &Path) -> Option<Problem> {
     let (severity, text) = if space.free_bytes < MIN_FREE_BYTES {
         (Severity::Bad, "The disk is full")
     } else if space.free_bytes < warning_threshold {
-        (Severity::Warning, "The disk has little space")
+        (Severity::Warning, "The disk is almost full")
     } else {
         return None;
     };
 
     let cause = format!(
-        "The file system of {} has {} MiB free, and changes need {}. Free some space",
+        "The file system of {} has {} MiB free, and changes need at least {} MiB. Free some space",
         path.display(),
         space.free_bytes / MIB,
         MIN_FREE_BYTES / MIB

@@ -26,7 +26,7 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     }
 
     if let Some(node) = conditions.iter().find(|node| node.has_lost_etcd) {
-        let hint = "Check etcd's members, and the network to them";
+        let hint = "Check that etcd's members are running, and that this machine can reach them";
         let problem = Problem::of_daemon(Severity::Bad, Problem::ETCD_UNREACHABLE, hint);
         problems.push(with_start_time(manager, problem, node.since));
     }

@@ -47,9 +47,10 @@ pub(super) fn object_collisions(service: &ClusterService) -> Option<Problem> {
     };
     let text = format!("{} have different {class_name} with the {name}", owners.join(" and "));
 
-    let mut cause = "A client that searches by it may get the wrong one, or none. One of the owners should \
-                     change it with `strongroom key set-attribute`"
-        .to_owned();
+    let mut cause =
+        "A client that searches for this value may find the wrong object, or none. One of the owners should \
+         change the value with `strongroom key set-attribute`"
+            .to_owned();
     if collisions.len() > 1 {
         cause += &format!(". The cluster has {} such collisions", collisions.len());
     }

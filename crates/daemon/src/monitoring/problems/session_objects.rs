@@ -29,8 +29,8 @@ fn check_counts(object_count: usize, session_count: usize) -> Option<Problem> {
     }
 
     let text = format!("The nodes hold {}", counted(object_count as u64, "session object"));
-    let cause =
-        "An application may leak them: each stays until C_DestroyObject, or until its session is closed";
+    let cause = "An application may be leaking them: a session object exists until the application calls \
+         C_DestroyObject or closes the session";
     Some(Problem::new(Severity::Warning, text, About::Cluster).because(cause))
 }
 

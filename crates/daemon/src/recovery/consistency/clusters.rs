@@ -53,7 +53,11 @@ fn customer_certified_clusters(manager: &ClusterManager) -> Vec<String> {
 fn describe_missing(name: &str, backups: &Backups) -> Problem {
     let text = format!("The cluster {name} of the CloudHSM API is missing");
     let restore = restore_command(&Part::Cluster(name.to_owned()), backups);
-    Problem::of_daemon(Severity::Warning, text, format!("Its record has HSMs. {restore} brings it back"))
+    Problem::of_daemon(
+        Severity::Warning,
+        text,
+        format!("The API still lists HSMs for this cluster. {restore} restores the cluster"),
+    )
 }
 
 fn describe_unrecorded(name: &str, api_has_records: bool, backups: &Backups) -> Problem {
@@ -62,11 +66,12 @@ fn describe_unrecorded(name: &str, api_has_records: bool, backups: &Backups) -> 
         && backups.newest_with(&part).is_some_and(|info| info.clusters().any(|cluster| cluster == name));
 
     let hint = if can_restore_records {
-        format!("The API has no records at all. {} brings them back", restore_command(&part, backups))
+        format!("The API has no records at all. {} restores them", restore_command(&part, backups))
     } else {
         format!(
-            "Applications can use it, but the API can't manage it. When they no longer need it, `strongroom cluster \
-             delete --cluster {name}` deletes it after a last backup"
+            "Applications can use the cluster, but the API can't manage it. When the cluster is no longer \
+             needed, run `strongroom cluster delete --cluster {name}`, which makes a final backup and \
+             deletes it"
         )
     };
     Problem::of_daemon(

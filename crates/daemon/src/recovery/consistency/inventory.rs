@@ -40,8 +40,8 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
     let inventory = manager.inventory().get();
     if inventory.has_lost_backups {
         let hint = format!(
-            "{} lacks the newest backup, and may lack others. Put back any copy of it, and run `strongroom backup \
-             create`",
+            "The newest backup is missing from {}, and other backups may be missing too. Put back any \
+             copies that you have, and run `strongroom backup create`",
             manager.home().backups().display()
         );
         problems.push(Problem::of_daemon(Severity::Warning, "Backups have disappeared", hint));
@@ -49,8 +49,9 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
 
     if inventory.is_rebuilt {
         let hint = format!(
-            "The daemon has rebuilt {} from the disk and the newest backup, so it can't miss a part that neither \
-             has. Check that all clusters are there, then run `strongroom backup create`",
+            "The daemon has rebuilt {} from the disk and the newest backup, so it can't detect the loss of \
+             anything that is missing from both. Check that all clusters are there, then run `strongroom \
+             backup create`",
             manager.inventory().path().display()
         );
         problems.push(Problem::of_daemon(Severity::Warning, "The inventory was missing or damaged", hint));
@@ -70,8 +71,8 @@ fn is_served_locally(manager: &ClusterManager, part: &Part) -> bool {
 fn describe_detached_store(part: &Part, file: &Path) -> Problem {
     let state = if file.exists() { "was replaced" } else { "has disappeared" };
     let hint = format!(
-        "{} isn't the file that the daemon has opened, so the daemon serves the data from memory, and refuses \
-         changes. Run `strongroom backup create` now, then restart the daemon, and follow its advice",
+        "{} is no longer the file that the daemon opened, so the daemon serves the data from memory and \
+         rejects changes. Run `strongroom backup create` now, then restart the daemon and follow its advice",
         file.display()
     );
     Problem::of_daemon(Severity::Bad, format!("The store of {part} {state}"), hint)
@@ -82,7 +83,7 @@ fn describe_lost_file(manager: &ClusterManager, file: ListedFile, loss: Loss) ->
         Loss::Missing => ("missing", None),
         Loss::Corrupt => ("damaged", describe_corruption(file, manager.home())),
         Loss::Incomplete => {
-            ("incomplete", Some("it was lost and written again, or lacks a cluster that it had".to_owned()))
+            ("incomplete", Some("it was lost and recreated, or a cluster is missing from it".to_owned()))
         }
     };
     // Replace backticks, so that no part of a parser's message looks like a command to run.
@@ -96,15 +97,16 @@ fn describe_lost_file(manager: &ClusterManager, file: ListedFile, loss: Loss) ->
             ("The CA for HTTPS can't be used".to_owned(), "Clients that trust customerCA.crt still connect")
         }
         ListedFile::ClientConfig => (
-            format!("The clients' configuration is {state}"),
-            "The clusters still run and keep their slots, but a new file lacks your settings",
+            format!("The client configuration is {state}"),
+            "The clusters still run and keep their slots, but a recreated file doesn't contain your settings",
         ),
         ListedFile::SavedPasswords => {
-            (format!("The saved passwords are {state}"), "Users who know theirs can still log in")
+            (format!("The saved passwords are {state}"), "Users who know their passwords can still log in")
         }
-        ListedFile::DaemonConfig => {
-            (format!("The daemon's configuration is {state}"), "The daemon reads it only when it starts")
-        }
+        ListedFile::DaemonConfig => (
+            format!("The daemon's configuration is {state}"),
+            "The daemon reads this file only when it starts",
+        ),
     };
 
     let restore = match file.authority() {
@@ -120,9 +122,10 @@ fn describe_lost_file(manager: &ClusterManager, file: ListedFile, loss: Loss) ->
 /// device's behavior.
 fn describe_lost_twin(manager: &ClusterManager, cluster: &str, file: &Path) -> Problem {
     let hint = format!(
-        "{} is missing or damaged. {} restores it, and so does the cluster's `up` line",
+        "{} is missing or damaged. To restore it, run {}, or repeat the `up` command that created the \
+         cluster",
         file.display(),
         restore_file_command(twin_name(manager.home(), file).unwrap_or_default(), manager.backups())
     );
-    Problem::of_daemon(Severity::Warning, format!("The file of the twin {cluster} can't be used"), hint)
+    Problem::of_daemon(Severity::Warning, format!("The twin file of cluster {cluster} can't be used"), hint)
 }

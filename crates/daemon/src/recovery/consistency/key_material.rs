@@ -129,7 +129,7 @@ fn describe(manager: &ClusterManager, cluster: &str, loss: Loss, arns: &[String]
         Loss::All => (
             Severity::Bad,
             "the key material",
-            "they can never decrypt or sign again, and deleting them through the API ends this trouble",
+            "the keys can never decrypt or sign again: delete them through the API to clear this problem",
         ),
         Loss::Imported => (
             Severity::Bad,
@@ -139,23 +139,24 @@ fn describe(manager: &ClusterManager, cluster: &str, loss: Loss, arns: &[String]
         Loss::Current => (
             Severity::Bad,
             "the newest key material",
-            "keep the keys, which still decrypt what earlier material has encrypted. RotateKeyOnDemand makes them \
-             encrypt again",
+            "keep the keys, because they still decrypt data that was encrypted with earlier material. Call \
+             RotateKeyOnDemand to make them encrypt again",
         ),
         Loss::NonCurrent => (
             Severity::Warning,
             "earlier key material",
-            "keep the keys, which still encrypt, and decrypt what other material has encrypted. RotateKeyOnDemand \
-             ends this warning",
+            "keep the keys, because they still encrypt, and still decrypt data that was encrypted with \
+             their other material. Call RotateKeyOnDemand to clear this warning",
         ),
     };
 
     let keys = if arns.len() == 1 { "key" } else { "keys" };
-    let text = format!("The cluster {cluster} lacks {what} of {} {keys}", arns.len());
+    let text = format!("The cluster {cluster} is missing {what} of {} {keys}", arns.len());
     let named = arns[..arns.len().min(MAX_NAMED)].join(", ");
     let more = if arns.len() > MAX_NAMED { " and more" } else { "" };
     let hint = hint(manager, cluster);
-    let cause = format!("That affects {named}{more}. {hint}. If no backup has the material, {last_resort}");
+    let cause =
+        format!("This affects {named}{more}. {hint}. If no backup contains the material, {last_resort}");
     Problem::of_daemon(severity, text, cause)
 }
 
@@ -163,16 +164,18 @@ fn describe(manager: &ClusterManager, cluster: &str, loss: Loss, arns: &[String]
 fn hint(manager: &ClusterManager, cluster: &str) -> String {
     if manager.served(cluster).is_some() {
         return format!(
-            "To go on from another backup of the cluster, stop the daemon, move {} and its .witness file away, and \
-             restore that backup with --name {cluster}; that loses the keys that only the present cluster has",
+            "To continue from another backup of the cluster, stop the daemon, move {} and its .witness file \
+             away, and restore that backup with --name {cluster}. Keys that exist only in the current \
+             cluster are then lost",
             manager.home().cluster(cluster).display()
         );
     }
     if manager.api_clusters().is_some_and(|known| known.get(cluster) == Some(&ClusterRecord::WithoutHsms)) {
-        return "It has no HSMs: call CreateHsm, or move the key store to a cluster from its backup"
+        return "The cluster has no HSMs: call CreateHsm, or move the key store to a cluster that was created \
+             from this cluster's backup"
             .to_owned();
     }
-    format!("{} brings it back", restore_command(&Part::Cluster(cluster.to_owned()), manager.backups()))
+    format!("{} restores the cluster", restore_command(&Part::Cluster(cluster.to_owned()), manager.backups()))
 }
 
 /// Warns if a service's cluster has keys, although no record of the service refers to that cluster.
@@ -186,7 +189,8 @@ fn find_missing_records(manager: &ClusterManager, service: &dyn HostedService) -
     let text = format!("The API {} has no records of the keys in the cluster {cluster}", service.api().name);
     let restore = restore_command(&part, manager.backups());
     let hint = format!(
-        "They stay there, but nobody can use them. {restore} brings back the records, if that backup has any"
+        "The keys are still in the cluster, but nobody can use them. {restore} restores the records, if \
+         that backup contains any"
     );
     Some(Problem::of_daemon(Severity::Warning, text, hint))
 }

@@ -64,7 +64,7 @@ impl Round<'_> {
             let Ok(user) = login.user.parse() else { continue };
             let cluster = &login.cluster;
             let (state, command) = match self.verify(cluster, Role::CryptoUser, &user, &login.password) {
-                Verdict::Wrong => ("has another password", "change-password"),
+                Verdict::Wrong => ("has a different password", "change-password"),
                 Verdict::NoUser => ("doesn't exist", "create"),
                 Verdict::Right | Verdict::Unknown => continue,
             };
@@ -89,12 +89,14 @@ impl Round<'_> {
         let problem = match self.verify(cluster, Role::CryptoUser, user, password) {
             Verdict::Unknown if !exists => format!("There is no cluster {cluster}. Create or restore it"),
             Verdict::NoUser => format!("Cluster {cluster} has no crypto user {user}. Create that user"),
-            Verdict::Wrong => format!("The user {user} of cluster {cluster} has another password. Change it"),
+            Verdict::Wrong => {
+                format!("The user {user} of cluster {cluster} has a different password. Change that password")
+            }
             Verdict::Right | Verdict::Unknown => return None,
         };
 
         let hint = format!(
-            "{problem}, or correct [xks] in {} and restart the daemon",
+            "{problem}, or fix the [xks] section of {} and restart the daemon",
             manager.config_file.display()
         );
         Some(Problem::of_daemon(Severity::Warning, "The XKS proxy can't log in", hint))
@@ -111,7 +113,8 @@ impl Round<'_> {
                         user.username
                     );
                     let hint = format!(
-                        "The next command that uses it fails, and removes it. Correct or delete it in {}",
+                        "The next command that uses this password will fail and remove it. Update or delete \
+                         the password in {}",
                         home.secrets().display()
                     );
                     problems.push(Problem::of_daemon(Severity::Warning, text, hint));

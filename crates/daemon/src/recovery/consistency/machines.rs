@@ -38,15 +38,20 @@ fn name_conflict(
     let elsewhere = match layout.with_local_cluster(name, others).first() {
         // Replace backticks, so that no part of a host name looks like a command to run.
         Some(other) => {
-            format!("the machine {} has another in its data directory", other.host.replace('`', "'"))
+            format!(
+                "the machine {} has a different cluster in its data directory",
+                other.host.replace('`', "'")
+            )
         }
-        None if !cluster.is_shared() && stores.has_foreign_cluster(name) => "etcd has another".to_owned(),
+        None if !cluster.is_shared() && stores.has_foreign_cluster(name) => {
+            "etcd contains a different cluster".to_owned()
+        }
         None => return None,
     };
 
     let cause = format!(
-        "This machine serves the one in {here}, but {elsewhere}, with other keys. Delete one of them. Its last \
-         backup can be restored under another name"
+        "This machine serves the cluster in {here}, but {elsewhere}, with the same name and different keys. \
+         Delete one of the two clusters. You can then restore its last backup under another name"
     );
     Some(Problem::of_daemon(Severity::Warning, Problem::name_conflict_text(name), cause))
 }
@@ -70,7 +75,7 @@ fn single_machine_warning(cluster: &Cluster) -> Option<Problem> {
 
     let text = format!("All nodes of cluster {name} are on one machine");
     let cause = format!(
-        "The cluster stops with that machine. Run `strongroom node add --cluster {name}` {where_to_add}"
+        "If that machine fails, the cluster stops. Run `strongroom node add --cluster {name}` {where_to_add}"
     );
     Some(Problem::of_daemon(Severity::Warning, text, cause))
 }

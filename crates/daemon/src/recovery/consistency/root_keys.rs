@@ -23,8 +23,8 @@ pub(super) fn problems(manager: &ClusterManager) -> Vec<Problem> {
         Some((KeyFile::Maker, error)) => {
             let text = "maker.key is wrong, so the daemon makes no backups";
             let cause = format!(
-                "{error}. If no copy is left, `strongroom root-keys rotate` makes new keys, which can't decrypt the \
-                 existing backups"
+                "{error}. If you have no copy, `strongroom root-keys rotate` creates new keys, but they \
+                 can't decrypt the existing backups"
             );
             problems.push(Problem::of_daemon(Severity::Bad, text, cause));
         }
@@ -51,14 +51,15 @@ fn unreadable_backups(manager: &ClusterManager) -> Option<Problem> {
     let (count, later_backup) = manager.backups().count_under_other_keys();
     let text = match count {
         0 => return None,
-        1 => "A backup needs root keys that the daemon lacks".to_owned(),
-        count => format!("{count} backups need root keys that the daemon lacks"),
+        1 => "A backup needs root keys that the daemon doesn't have".to_owned(),
+        count => format!("{count} backups need root keys that the daemon doesn't have"),
     };
 
     let source = later_backup.map_or_else(|| "--file FILE".to_owned(), |id| format!("--id {id}"));
     let hint = format!(
-        "If keyring.json was lost, `strongroom backup restore {source} --only files` brings the former keys back from a \
-         later backup. If the keys are lost, delete the backups that `strongroom backup verify` refuses"
+        "If keyring.json was lost, `strongroom backup restore {source} --only files` restores the previous \
+         keys from a later backup. If the keys are lost, delete the backups that `strongroom backup verify` \
+         rejects"
     );
     Some(Problem::of_daemon(Severity::Warning, text, hint))
 }
@@ -90,7 +91,8 @@ fn copies_of_linked_keys(manager: &ClusterManager) -> Option<Problem> {
         fs::read_dir(home.replaced()).ok()?.flatten().map(|directory| Home::new(directory.path()));
     let copy = directories.find(|directory| directory.root_key().is_file())?;
     let hint = format!(
-        "root.key is a link, but {} has copies of root.key and maker.key. Move them away",
+        "root.key is a symbolic link, but {} contains copies of root.key and maker.key. Move the copies out \
+         of the data directory",
         copy.path().display()
     );
     Some(Problem::of_daemon(Severity::Warning, KEYS_WITH_DATA, hint))

@@ -14,7 +14,8 @@ pub enum RestorePlanError {
     InEtcd(String),
     /// The working cluster that would be replaced isn't empty. `objects` is its number of objects.
     #[error(
-        "cluster {name} has objects ({objects}), and --replace replaces only a cluster without any: choose another --name"
+        "cluster {name} has objects ({objects}), and --replace replaces only an empty cluster: choose \
+         another --name"
     )]
     HasObjects { name: String, objects: u64 },
     /// The backup lacks the requested part. Holds a description of that part.
@@ -22,25 +23,25 @@ pub enum RestorePlanError {
     NotInImage(String),
     /// The backup has no cluster `name`, and the user must say which of `choices` to restore under that name.
     #[error(
-        "the backup has no cluster {name}: name the one to copy with {}. Nothing was changed",
+        "the backup has no cluster {name}: select the cluster to copy with {}. Nothing was changed",
         choices.iter().map(|choice| format!("--cluster {choice}")).collect::<Vec<_>>().join(" or ")
     )]
     NoSource { name: String, choices: Vec<String> },
     /// The backup's cluster has the name of an unavailable cluster, but is a different cluster. `here` and
     /// `in_backup` are their serial numbers.
     #[error(
-        "the backup has another cluster than the one here that is named {name}: its serial number is {in_backup}, not \
-         {here}. Use the backup that `strongroom status` names, or add --replace to put the other cluster in its place. \
-         Nothing was changed"
+        "the cluster in the backup isn't the same cluster as the existing cluster {name}: its serial number \
+         is {in_backup}, not {here}. Use the backup that `strongroom status` recommends, or add --replace \
+         to replace the existing cluster anyway. Nothing was changed"
     )]
     Namesake { name: String, here: String, in_backup: String },
     #[error(
-        "this backup is from before Strongroom 0.3, and doesn't have its cluster's name: add --name NAME"
+        "this backup is from before Strongroom 0.3, and doesn't record its cluster's name: add --name NAME"
     )]
     NoName,
     /// The data to be replaced is unavailable, but can probably be recovered without a restore, and
     /// `--replace` is missing. Holds the advice on how to recover it.
-    #[error("{0}. A restore would lose its latest changes: if you want that, add --replace")]
+    #[error("{0}. A restore would lose the latest changes: to restore anyway, add --replace")]
     Intact(String),
     /// The restore would overwrite data, or replace the root keys that the data needs. Holds a description of
     /// that data, or the ID of a backup.
@@ -52,12 +53,13 @@ pub enum RestorePlanError {
     /// An empty cluster has the name of one of the backup's clusters, or uses root keys that the restore
     /// replaces, and `--replace` is missing. Holds the empty cluster's name.
     #[error(
-        "cluster {0} already exists. It has no objects, so you can add --replace to put the backup in its place"
+        "cluster {0} already exists. It has no objects, so you can add --replace to replace it with the \
+         backup"
     )]
     NeedsReplace(String),
     #[error(
-        "this data directory uses etcd with other root keys than the backup: restore into a new directory with --home, \
-         then run `strongroom store move`. Nothing was changed"
+        "this data directory uses etcd, and its root keys differ from the backup's: restore into a new \
+         directory with --home, then run `strongroom store move`. Nothing was changed"
     )]
     OtherKeysInEtcd,
     /// The restore needs other root keys, but the daemon's keys come from an external source. Holds the whole
@@ -69,8 +71,8 @@ pub enum RestorePlanError {
     InvalidOptions(String),
     /// The data directory's disk has too little free space. `needed` and `free` are in bytes.
     #[error(
-        "the restore needs {} MiB in {}, and {} MiB are free: free some space, and run the command again. Nothing was \
-         changed", needed >> 20, home.display(), free >> 20
+        "the restore needs {} MiB in {}, but only {} MiB are free: free some space, and run the command \
+         again. Nothing was changed", needed >> 20, home.display(), free >> 20
     )]
     NoSpace { home: PathBuf, needed: u64, free: u64 },
 }

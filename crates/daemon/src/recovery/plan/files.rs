@@ -71,8 +71,8 @@ impl<'a> Planner<'a> {
             match self.existing_file(plan, file) {
                 Some(existing) if existing == content => {}
                 Some(_) if are_in_use => files.warnings.push(format!(
-                    "The backup has another {}, and the present one stays. If clients trust the backup's, move the \
-                     file away, and run this command again",
+                    "The backup contains a different {}, but the current file is kept. If clients trust the \
+                     backup's version, move the current file away and run this command again",
                     file.path(&self.home.paths()).display()
                 )),
                 _ => {
@@ -89,9 +89,10 @@ impl<'a> Planner<'a> {
         if self.request.all_settings || address.ip().is_loopback() {
             files.aws_address = Some(address);
         } else {
-            files
-                .warnings
-                .push(format!("The AWS APIs aren't served at {address} as before, without --all-settings"));
+            files.warnings.push(format!(
+                "The AWS APIs aren't served at their previous address, {address}, because restoring \
+                     that address requires --all-settings"
+            ));
         }
     }
 
@@ -125,7 +126,7 @@ impl<'a> Planner<'a> {
             files.listed.insert(ListedFile::ClientConfig, content);
             let path = home.client_config();
             files.warnings.push(format!(
-                "{} gets these settings of the backup: {}",
+                "These settings from the backup are added to {}: {}",
                 path.display(),
                 added.join(", ")
             ));
@@ -149,7 +150,7 @@ impl<'a> Planner<'a> {
         if is_configured && !is_from_restore {
             let copy = path.with_extension(INACTIVE_EXTENSION);
             files.warnings.push(format!(
-                "The backup's configuration differs from {}, and is in {}",
+                "The backup's configuration differs from {}, so it's saved separately as {}",
                 home.config_file.display(),
                 copy.display()
             ));
@@ -166,8 +167,8 @@ impl<'a> Planner<'a> {
             plan.keys == KeyStep::Adopt || home.existing_paths.contains(&home.paths().root_key());
         if self.request.all_settings && has_key_command && has_key_files {
             files.warnings.push(format!(
-                "The configuration gets the root keys from a command, but the restore puts them into {}: delete \
-                 root.key and maker.key there",
+                "The configuration gets the root keys from a command, but the restore also writes them to \
+                 {}: delete root.key and maker.key there",
                 home.path.display()
             ));
         }
@@ -194,9 +195,9 @@ impl<'a> Planner<'a> {
         if !filtered.withheld.is_empty() {
             let copy = path.with_extension(INACTIVE_EXTENSION);
             files.warnings.push(format!(
-                "The backup has settings that can run a program, lower the protection or send data elsewhere, and \
-                 these aren't restored without --all-settings: {}. Check them in {}, and copy those that you want \
-                 to {}",
+                "The backup has settings that can run a program, weaken security or send data elsewhere. \
+                 They aren't restored without --all-settings: {}. Review them in {}, and copy the settings \
+                 that you want to {}",
                 filtered.withheld.join(", "),
                 copy.display(),
                 path.display()

@@ -75,7 +75,9 @@ impl Planner<'_> {
                 return Err(RestorePlanError::OtherData(part.to_string()));
             };
             if served.object_count > 0 || plan.kept.contains(&part) {
-                return Err(RestorePlanError::OtherData(format!("a cluster {name} under another root key")));
+                return Err(RestorePlanError::OtherData(format!(
+                    "a cluster {name} that is encrypted with a different root key"
+                )));
             }
             displaced.push(name.clone());
         }

@@ -94,14 +94,16 @@ impl Plan {
     fn lost(&self, home: &HomeState) -> Vec<String> {
         let mut lost = Vec::new();
         if let Some(clusters) = self.name_clusters(|step| step.options.is_in_place) {
-            lost.push(format!("later changes in {clusters}"));
+            lost.push(format!("any changes made to {clusters} after the backup"));
         }
 
         for api in &self.apis {
             let description = match api {
-                AwsApi::CloudHsm => "later changes in the records of the CloudHSM API",
-                AwsApi::Kms => "later keys, aliases, grants and key stores of KMS",
-                AwsApi::PrivateCa => "later CAs, and the records of certificates that were issued later",
+                AwsApi::CloudHsm => "any changes made to the CloudHSM API's records after the backup",
+                AwsApi::Kms => "any KMS keys, aliases, grants and key stores created after the backup",
+                AwsApi::PrivateCa => {
+                    "any CAs created after the backup, and the records of any certificates issued after it"
+                }
             };
             lost.push(description.to_owned());
         }
@@ -109,15 +111,15 @@ impl Plan {
         if let Some(clusters) =
             self.name_clusters(|step| matches!(step.occupant, Occupant::Empty | Occupant::Namesake))
         {
-            lost.push(format!("the present {clusters}, whose files are set aside"));
+            lost.push(format!("the current {clusters}, whose files are quarantined"));
         }
 
         for name in &self.displaced {
-            lost.push(format!("the empty cluster {name}, whose files are set aside"));
+            lost.push(format!("the empty cluster {name}, whose files are quarantined"));
         }
 
         if self.keys == KeyStep::Adopt && !home.backups.is_empty() {
-            lost.push("the backups under the present root keys, which are set aside".to_owned());
+            lost.push("the backups encrypted with the current root keys, which are quarantined".to_owned());
         }
         lost
     }
@@ -129,13 +131,13 @@ impl Plan {
             let name = &step.options.name;
             let serial = archive.clusters[step.index].lineage.serial.as_str();
             if let Some(newer) = home.newer_backup(archive, |info| info.serial_of(name) == Some(serial)) {
-                lost.push(format!("what the newer {} has of cluster {name}", newer.id));
+                lost.push(format!("the state of cluster {name} in the newer {}", newer.id));
             }
         }
 
         for api in &self.apis {
             if let Some(newer) = home.newer_backup(archive, |info| info.has_api(api.name())) {
-                lost.push(format!("what the newer {} has of {}", newer.id, api.title()));
+                lost.push(format!("the state of {} in the newer {}", api.title(), newer.id));
             }
         }
         lost
@@ -150,21 +152,30 @@ impl Plan {
 
         if let Some(clusters) = self.name_clusters(|step| !is_service_cluster(&step.options.name)) {
             revived.push(format!(
-                "in {clusters}, the keys, shares, users, passwords and TLS keys that were deleted or replaced later"
+                "any keys, shares, users, passwords and TLS keys in {clusters} that were deleted or \
+                 replaced after the backup"
             ));
         }
 
         if let Some(clusters) = self.name_clusters(|step| is_service_cluster(&step.options.name)) {
-            revived.push(format!("in {clusters}, key material that was deleted later, imported or not"));
+            revived.push(format!(
+                "any key material in {clusters} that was deleted after the backup, including imported \
+                 material"
+            ));
         }
 
         for api in &self.apis {
             let description = match api {
-                AwsApi::CloudHsm => "clusters that the CloudHSM API has deleted later",
-                AwsApi::Kms => "KMS keys and grants that were disabled, deleted or revoked later",
+                AwsApi::CloudHsm => {
+                    "any clusters that were deleted through the CloudHSM API after the backup"
+                }
+                AwsApi::Kms => {
+                    "any KMS keys and grants that were disabled, deleted or revoked after the backup"
+                }
                 AwsApi::PrivateCa => {
-                    "CAs and certificates that were deleted or revoked later: call RevokeCertificate again, which also \
-                     takes the serial numbers of certificates that were issued later"
+                    "any CAs and certificates that were deleted or revoked after the backup: call \
+                     RevokeCertificate again, which also accepts the serial numbers of certificates issued \
+                     after the backup"
                 }
             };
             revived.push(description.to_owned());
@@ -200,11 +211,15 @@ fn describe_skipped(name: &str, skip: &Skip, home: &HomeState) -> String {
         ),
         Skip::NewerBackup(id) if home.inventory.clusters.contains_key(name) => {
             format!(
-                "cluster {name}, because a newer backup has it: run `strongroom backup restore --id {id} --name {name}`"
+                "cluster {name}, because a newer backup contains it: run `strongroom backup restore --id \
+                 {id} --name {name}`"
             )
         }
         Skip::NewerBackup(id) => {
-            format!("cluster {name}, because its HSMs were deleted later: CreateHsm brings it back from {id}")
+            format!(
+                "cluster {name}, because its HSMs were deleted after the backup: CreateHsm restores it from \
+                 {id}"
+            )
         }
     }
 }

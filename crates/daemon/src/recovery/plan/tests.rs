@@ -284,7 +284,10 @@ fn cluster_gets_its_former_nodes_or_a_warning() {
     assert_eq!(outcome(&image, &home, &all, false), "pay in place over Damaged [1, 2, 3, 7]");
 
     let warnings = plan(&image, &home, &named("pay", None), false).unwrap().warnings(&image, &home);
-    assert_eq!(warnings, ["The number of nodes of cluster pay changes from 4 to 2: --nodes sets it"]);
+    assert_eq!(
+        warnings,
+        ["The number of nodes of cluster pay changes from 4 to 2: use --nodes to choose the number"]
+    );
 }
 
 #[test]

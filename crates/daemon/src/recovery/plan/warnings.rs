@@ -20,32 +20,36 @@ impl Plan {
 
         if self.keys == KeyStep::Adopt && home.keys.are_keys_linked {
             warnings.push(
-                "root.key and maker.key are symbolic links, and become files with the backup's keys".into(),
+                "root.key and maker.key are symbolic links, which the restore replaces with files that \
+                 contain the backup's keys"
+                    .into(),
             );
         }
 
         // Restoring an API's records sets the clock for deletions back to the backup's time.
         if !self.apis.is_empty() && is_jump(archive.created.min(home.confirmed_time), home.now) {
-            let warning = "For 24 hours, deletions go by the backup's time. Cancel those that you no longer want, then \
-                           run `strongroom clock confirm`";
+            let warning = "For 24 hours, scheduled deletions use the backup's time instead of the current \
+                time. Cancel any deletions that you no longer want, then run `strongroom clock confirm`";
             warnings.push(warning.to_owned());
         }
 
         if home.entry_of(archive).is_some_and(|info| info.delete_at.is_some()) {
             warnings.push(format!(
-                "The backup is pending deletion: `strongroom backup undelete --id {}` keeps it",
+                "The backup is pending deletion: to keep it, run `strongroom backup undelete --id {}`",
                 archive.id
             ));
         }
 
         if !self.is_single {
             for part in &archive.missing {
-                warnings
-                    .push(format!("The backup lacks {part}, which the daemon couldn't read at that time"));
+                warnings.push(format!(
+                    "The backup doesn't include {part}, which the daemon couldn't read when it made the \
+                         backup"
+                ));
             }
         } else if archive.is_whole && self.starts_installation(home) {
-            let warning = "The backup has the rest of the installation and the former slots, too: restore that \
-                           without --name";
+            let warning = "The backup also contains the rest of the installation and the previous slot \
+                numbers: to restore them too, omit --name";
             warnings.push(warning.to_owned());
         }
         warnings
@@ -84,15 +88,16 @@ fn cluster_warnings(step: &ClusterStep, archive: &ArchiveInfo, home: &HomeState)
     let new_count = step.options.nodes.len();
     if step.options.is_in_place && previous_count > 0 && previous_count != new_count {
         warnings.push(format!(
-            "The number of nodes of cluster {name} changes from {previous_count} to {new_count}: --nodes sets it"
+            "The number of nodes of cluster {name} changes from {previous_count} to {new_count}: use \
+             --nodes to choose the number"
         ));
     }
 
     let fast_hashes = cluster.password_hashes.values().filter(|hash| HashCost::Secure.exceeds(hash)).count();
     if fast_hashes > 0 && !home.has_fast_password_hashes {
         warnings.push(format!(
-            "The backup of {name} is of a temporary cluster, and {fast_hashes} of its users have insecure fast password \
-             hashes until their next login"
+            "The backup of {name} comes from a temporary cluster, so {fast_hashes} of its users have \
+             insecure fast password hashes until their next login"
         ));
     }
     warnings

@@ -63,7 +63,8 @@ impl Cancellation {
         let message = match self.reason() {
             None => return Ok(()),
             Some(CancelReason::Budget) => {
-                "the budget ended before the first fault was tried: give a larger --budget, or a shorter command"
+                "the budget ran out before the first fault was tried: use a larger --budget or a shorter \
+                 command"
             }
             Some(CancelReason::Signal(_) | CancelReason::Error) => {
                 "the exploration was interrupted before the first fault was tried"

@@ -49,7 +49,10 @@ pub fn run(options: Options, host: Box<dyn Host>) -> (Result<Outcome, RunnerErro
     let signals = match Signals::new([SIGINT, SIGTERM]) {
         Ok(signals) => signals,
         Err(error) => {
-            return (Err(RunnerError::rejected(format!("signals can't be watched: {error}"))), None);
+            return (
+                Err(RunnerError::rejected(format!("signal handlers can't be installed: {error}"))),
+                None,
+            );
         }
     };
     let context = match Context::new(options, host) {

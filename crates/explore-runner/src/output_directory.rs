@@ -91,7 +91,7 @@ impl OutputDirectory {
         // Other errors are ignored, so that a file system without locks is still usable.
         if matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
             return Err(unusable_directory_error(&format!(
-                "another exploration writes to {}",
+                "another exploration is writing to {}",
                 path.display()
             )));
         }
@@ -99,8 +99,10 @@ impl OutputDirectory {
 
         if !path.join(INVOCATION).exists() {
             if let Some(foreign) = ENTRIES.iter().map(|name| path.join(name)).find(|entry| entry.exists()) {
-                let problem =
-                    format!("{} isn't from an exploration, and would be replaced", foreign.display());
+                let problem = format!(
+                    "{} wasn't written by an exploration, and would be overwritten",
+                    foreign.display()
+                );
                 return Err(unusable_directory_error(&problem));
             }
             output.save_invocation(&Invocation::default())?;
@@ -143,7 +145,7 @@ impl OutputDirectory {
 
         report.ok_or_else(|| {
             RunnerError::rejected(format!(
-                "{} has no report: explore a command first, or name its directory with --out",
+                "{} has no report: explore a command first, or specify the report's directory with --out",
                 self.path.display()
             ))
         })
@@ -301,5 +303,5 @@ fn json_line(value: &impl Serialize) -> String {
 }
 
 fn unusable_directory_error(problem: &str) -> RunnerError {
-    RunnerError::rejected(format!("{problem}: name another directory with --out"))
+    RunnerError::rejected(format!("{problem}: choose another directory with --out"))
 }

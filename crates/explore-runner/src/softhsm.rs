@@ -14,13 +14,13 @@ use crate::workspace::tree::Listing;
 use crate::{Context, control};
 
 /// The note for a command whose tokens lie outside the job's directory, so that all runs share them.
-pub(crate) const SHARED_NOTE: &str = "The command keeps SoftHSM tokens outside its working directory and TMPDIR, so only one \
-    run goes at a time, and each finds what earlier ones have left. For independent runs, create softhsm2.conf and the \
-    tokens with --setup.";
+pub(crate) const SHARED_NOTE: &str = "The command keeps SoftHSM tokens outside its working directory and \
+    TMPDIR, so runs happen one at a time, and each run sees the changes of earlier runs. For independent \
+    runs, create softhsm2.conf and the tokens with --setup.";
 
 /// The note that explains why no faults are tried on the calls of `softhsm2-util`.
-pub(crate) const SETUP_NOTE: &str =
-    "The calls of softhsm2-util count as setup, and weren't tried. --calls and --thorough include them.";
+pub(crate) const SETUP_NOTE: &str = "The calls of softhsm2-util count as setup, so no fault was tried on \
+    them. To include them, use --calls or --thorough.";
 
 /// Returns the directory of each token that has any of its files in `listing`.
 pub(crate) fn token_directories(listing: &Listing) -> Vec<PathBuf> {

@@ -100,7 +100,8 @@ impl Rule {
             ),
             Self::CallerError => (
                 "caller-error",
-                "This code means a mistake of the caller, which other modules may not survive (PKCS#11 2.20, section 11.1).",
+                "This return code indicates a bug in the caller, and other modules may crash instead of \
+                 returning it (PKCS#11 2.20, section 11.1).",
             ),
         }
     }

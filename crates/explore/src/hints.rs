@@ -91,12 +91,14 @@ fn several_failed_tests(evaluated: &EvaluatedRun) -> Option<RunHint> {
         return None;
     }
 
-    let text =
-        format!("One fault fails {failed} tests, so they may share a session or a key that nothing restores");
+    let text = format!(
+        "One fault makes {failed} tests fail, so the tests may share a session or a key that is never \
+         restored"
+    );
     Some(RunHint::new("failed-tests", text))
 }
 
 fn unreproduced(evaluated: &EvaluatedRun) -> Option<RunHint> {
     let description = evaluated.unreproduced.as_ref()?;
-    Some(RunHint::new(UNREPRODUCED, format!("This happened once, but not again: {description}")))
+    Some(RunHint::new(UNREPRODUCED, format!("This happened once, but couldn't be reproduced: {description}")))
 }

@@ -42,13 +42,13 @@ pub enum KnownError {
 #[derive(Debug, thiserror::Error)]
 pub enum EntryError {
     /// `reason` is blank.
-    #[error("its reason is empty; write why the finding doesn't count")]
+    #[error("`reason` is empty; explain why the finding is acceptable")]
     EmptyReason,
     /// The entry has no condition, so it would accept every finding.
-    #[error("it would hide all findings; give it an id, a result, calls or failures")]
+    #[error("it would hide all findings; add `id`, `result`, `calls` or `failures`")]
     NoCondition,
     /// This value of `result` isn't the name of a result.
-    #[error("{:?} is wrong: the results are {}", .0, RunResult::ALL.map(RunResult::name).join(", "))]
+    #[error("{:?} is wrong: the valid results are {}", .0, RunResult::ALL.map(RunResult::name).join(", "))]
     UnknownResult(String),
     /// This value of `calls` matches no function.
     #[error("{0:?} is wrong: {1}")]

@@ -64,18 +64,17 @@ impl RunResult {
             Self::Lasting => ("lasting", "the HSM works again, but the program keeps failing"),
             Self::Stuck => ("stuck", "the next run fails, although the HSM works again"),
             Self::Storm => ("storm", "the command floods the HSM with calls"),
-            Self::Leftover => {
-                ("leftover", "the command fails and leaves something that the next run doesn't repair")
-            }
+            Self::Leftover => (
+                "leftover",
+                "the command fails and leaves something behind that the next run doesn't clean up",
+            ),
             Self::Output => {
-                ("output", "the command reports success, but a part of its output is missing or wrong")
+                ("output", "the command reports success, but part of its output is missing or wrong")
             }
-            Self::Error => ("error", "the command fails, says so, and leaves nothing wrong"),
+            Self::Error => ("error", "the command fails, reports the error, and does no damage"),
             Self::Leak => ("leak", "the program succeeds, but leaves sessions or session objects behind"),
             Self::Survived => ("survived", "the command succeeds, and nothing is wrong"),
-            Self::NotReached => {
-                ("not-reached", "the command didn't make the call, so the fault didn't happen")
-            }
+            Self::NotReached => ("not-reached", "the command didn't make the call, so the fault didn't fire"),
         }
     }
 }

@@ -37,7 +37,7 @@ impl Selection {
 
 /// A pattern matches no PKCS#11 function and no AWS operation.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("no function has this name; write one like C_Sign, 'C_Sign*' or kms:Encrypt")]
+#[error("no function has this name; use a name such as C_Sign, 'C_Sign*' or kms:Encrypt")]
 pub struct UnknownFunctionError;
 
 /// Validates a pattern of function names, and returns it without surrounding whitespace.

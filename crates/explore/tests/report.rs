@@ -50,7 +50,7 @@ fn a_finding_is_announced_in_two_aligned_lines() {
 
 #[test]
 fn a_terminal_may_divide_all_lines_but_those_that_people_copy() {
-    let whole = "\n\nSee one again: strongroom explore --replay F1\nDebug it: strongroom explore --replay F1 --under gdb\n    [[known]]\n    id = \"5eed0030\"\n    \
+    let whole = "\n\nReproduce: strongroom explore --replay F1\nDebug: strongroom explore --replay F1 --under gdb\n    [[known]]\n    id = \"5eed0030\"\n    \
                  reason = \"why it's acceptable\"\nReport: explore.out/report.html\n";
     assert_eq!(report::text(&realistic(), |_, _| String::new()), whole);
 }
@@ -161,7 +161,7 @@ fn the_verdict_is_green_only_if_all_plans_ran_and_found_nothing_new() {
         (realistic(), "bad", "3 new findings: the command mishandles an HSM failure in 5 of 55 runs."),
         (good(), "good", "No findings: the command succeeds or fails cleanly in 55 runs"),
         (with_findings(3, 4), "warn", "1 possible finding"),
-        (all_reached, "good", "besides 1 known one"),
+        (all_reached, "good", "besides 1 known finding"),
         (with_findings(4, 5), "warn", "Not tried: 1 plan"),
         (Report { unreached_calls: 4, ..good() }, "warn", "Not tried: 4 calls"),
         (incomplete(), "warn", "No findings in 49 runs so far"),
@@ -238,7 +238,7 @@ fn thousands_of_runs_make_a_page_that_opens() {
     assert_eq!(page.matches("id=\"run-").count(), 5000);
     // The finding is the last run, and keeps its output although the page leaves out that of others.
     assert_has(between(&page, "id=\"run-5000\"", "Fault plan"), &["last words"]);
-    assert_has(&page, &["too many runs to show the output"]);
+    assert_has(&page, &["too many runs to include each run's output"]);
 }
 
 fn text(report: &Report) -> String {

@@ -132,8 +132,9 @@ impl BaselineRunner<'_> {
         let Some((failed, problem)) = failure else { return Ok(results) };
         if jobs.len() == 1 {
             let message = format!(
-                "{name} succeeds only sometimes, or only once, so no failure would mean anything. It may depend on time, \
-                 randomness, or files outside its working directory. In a later run, {problem}"
+                "{name} succeeds only sometimes, or only once, so runs with a fault would prove nothing. It \
+                 may depend on time, randomness, or files outside its working directory. In a later run, \
+                 {problem}"
             );
             return Err(self.reject(failed, message));
         }
@@ -142,8 +143,9 @@ impl BaselineRunner<'_> {
         jobs.truncate(1);
         let results = self.run_again(jobs, subject, name)?;
         context.add_note(
-            "Two runs at the same time made the command fail, so only one runs at a time. It may use a fixed port or a shared \
-             file. Each run has a free port in STRONGROOM_PORT, and its own working directory and TMPDIR.",
+            "Two runs at the same time made the command fail, so only one runs at a time. The command may \
+             use a fixed port or a shared file. Each run has a free port in STRONGROOM_PORT, and its own \
+             working directory and TMPDIR.",
         );
         Ok(results)
     }

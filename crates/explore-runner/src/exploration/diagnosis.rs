@@ -13,7 +13,8 @@ use crate::{Context, Options};
 
 /// The maximum number of characters that a message quotes from a program's output.
 const MAX_QUOTE_LEN: usize = 400;
-const ENDPOINT_ADVICE: &str = "An AWS client must use the endpoint in $AWS_ENDPOINT_URL_KMS, which old SDKs and clients with an endpoint of their own ignore";
+const ENDPOINT_ADVICE: &str = "An AWS client must use the endpoint in $AWS_ENDPOINT_URL_KMS. Old SDKs, and \
+    clients that set their own endpoint, ignore that variable";
 const SERVER_ADVICE: &str = "If it's a server, start it with --server, and let the command send one request";
 /// Lowercase fragments of the messages that programs print when they fail to prompt the user.
 const PROMPT_ERRORS: [&str; 7] =
@@ -37,8 +38,8 @@ pub(super) fn add_baseline_notes(context: &Context, subject: &Subject) {
     if subject.first.has_changed_token && context.options.setup.is_none() {
         let holder = if run.recording.changes_aws() { "AWS account" } else { "token" };
         context.add_note(&format!(
-            "The command changes the {holder}, so many findings may be about that. If it only needs some keys, create them with \
-             --setup.",
+            "The command changes the {holder}, so many findings may be about those changes. If the command \
+             only needs some keys to exist, create them with --setup.",
         ));
     }
 
@@ -53,7 +54,8 @@ pub(super) fn add_baseline_notes(context: &Context, subject: &Subject) {
     if subject.test.is_none() {
         if context.options.aws && run.recording.aws_calls() == 0 {
             context.add_note(&format!(
-                "No call reached KMS, Private CA or the CloudHSM API, so none is tried. {ENDPOINT_ADVICE}."
+                "No call reached KMS, Private CA or the CloudHSM API, so no AWS failure is tried. \
+                 {ENDPOINT_ADVICE}."
             ));
         }
         add_unreached_notes(context, &run.recording);
@@ -71,8 +73,8 @@ pub(super) fn add_unreached_notes(context: &Context, recording: &Recording) {
 
     if recording.unrecorded_calls > 0 {
         context.add_note(&format!(
-            "No fault is tried on {} that the recording lacks. Let all processes keep the variable STRONGROOM_TRACE, \
-             which sudo, env -i and some servers remove.",
+            "No fault is tried on {} missing from the trace. Make sure that every process inherits the \
+             variable STRONGROOM_TRACE, which sudo, env -i and some servers remove.",
             pluralize(recording.unrecorded_calls, "call")
         ));
     }
@@ -88,7 +90,7 @@ pub(crate) fn check_setup(context: &Context, setup: &ProgramResult) -> Result<()
         context,
         setup,
         "--setup",
-        "Each run has its own cluster, so start a server with --server.",
+        "Each run has its own cluster, so use --server to start a server.",
     );
     Ok(())
 }
@@ -98,7 +100,7 @@ fn add_survivor_note(context: &Context, program: &ProgramResult, name: &str, adv
     // Daemons that the test kits start are ignored, because they exit on their own shortly after their tests.
     if let Some(survivor) = program.survivors.iter().find(|survivor| *survivor != "strongroom") {
         context.add_note(&format!(
-            "{name} leaves processes running, such as {survivor}. They are killed when it ends. {advice}"
+            "{name} leaves processes running, such as {survivor}. They are killed when it exits. {advice}"
         ));
     }
 }
@@ -130,7 +132,7 @@ pub(super) fn baseline_problem(context: &Context, result: &TrialResult, name: &s
 fn likely_cause(options: &Options, recording: &Recording) -> String {
     if let Some((function, code)) = recording.first_failure() {
         let twin = match recording.last_twin_rejection() {
-            Some(line) => format!(". This is what the twin refuses: {line}"),
+            Some(line) => format!(". The twin rejected a call because of this rule: {line}"),
             None => String::new(),
         };
         return format!(". The first call that failed is {function} ({code}){twin}");
@@ -148,10 +150,11 @@ fn describe_missing_calls(options: &Options, name: &str, run: &Observation) -> S
     };
 
     format!(
-        "{name} makes no PKCS#11 call that can fail ({} in all, {}). It must load the module in $PKCS11_MODULE and keep the \
-         variables STRONGROOM_CONFIG and STRONGROOM_TRACE, which sudo, containers and some servers remove. If it loads \
-         SoftHSM, run `strongroom softhsm on`. If a build tool reports cached or up-to-date tests, make it run them, as \
-         `gradle test --rerun` does. {aws_advice}",
+        "{name} makes no PKCS#11 call that can fail ({} in all, {}). It must load the module in \
+         $PKCS11_MODULE and keep the variables STRONGROOM_CONFIG and STRONGROOM_TRACE, which sudo, \
+         containers and some servers remove. If it loads SoftHSM, run `strongroom softhsm on`. If a build \
+         tool reports cached or up-to-date tests, force it to run them, as `gradle test --rerun` does. \
+         {aws_advice}",
         pluralize(run.recording.len(), "call"),
         human_duration(run.ended.seconds),
     )
@@ -166,17 +169,18 @@ fn describe_failure(options: &Options, name: &str, program: &ProgramResult) -> S
     match program.exit {
         Exit::Stopped(Limit::Time) if exceeds_timeout_option => {
             format!(
-                "{name} didn't end within {time} without a fault: give a larger --timeout. {SERVER_ADVICE}"
+                "{name} didn't finish within {time} without a fault: use a larger --timeout. {SERVER_ADVICE}"
             )
         }
         Exit::Stopped(Limit::Time) => format!(
-            "{name} didn't end within {time}, so too few runs fit into the budget of {}: a hundred would take more than {}. \
-             Choose a shorter command or a larger --budget. {SERVER_ADVICE}",
+            "{name} didn't finish within {time}, so too few runs fit into the budget of {}: 100 runs would \
+             take more than {}. Choose a shorter command or a larger --budget. {SERVER_ADVICE}",
             human_duration(options.budget.as_secs_f64()),
             human_duration(program.seconds * 100.0),
         ),
         Exit::Stopped(Limit::Calls) => format!(
-            "{name} made some 300,000 calls in {time} and was stopped: make it do each operation only a few times"
+            "{name} made about 300,000 calls in {time} and was stopped: make it do each operation only a \
+             few times"
         ),
         Exit::Stopped(Limit::Output) => format!(
             "{name} printed more than 1 GiB in {time} and was stopped: make it print less, or give it smaller input"
@@ -187,7 +191,7 @@ fn describe_failure(options: &Options, name: &str, program: &ProgramResult) -> S
         exit @ (Exit::Code(_) | Exit::Signal(_)) => {
             let output = ErrorOutput::new(program);
             let advice = environment_advice(options, &output);
-            format!("{name} fails without a fault: it ended with {exit}{}{advice}", output.quote())
+            format!("{name} fails without a fault: it exited with {exit}{}{advice}", output.quote())
         }
     }
 }
@@ -198,19 +202,20 @@ fn environment_advice(options: &Options, output: &ErrorOutput) -> String {
 
     let tail = output.tail.to_lowercase();
     if PROMPT_ERRORS.iter().any(|fragment| tail.contains(fragment)) {
-        advice += ". It has no terminal and no input, so give it the PIN in $PKCS11_PIN instead of a prompt";
+        advice += ". The command has no terminal and no input, so make it read the PIN from $PKCS11_PIN \
+            instead of prompting";
     }
     if !options.jce
         && output.text.contains("com.amazonaws.cloudhsm.jce.jni.exception.AuthenticationException")
     {
-        advice += ". The Java provider has no login, unless you add --jce";
+        advice += ". The Java provider isn't logged in unless you add --jce";
     }
 
     if options.setup.is_none() {
-        advice += ". The token is empty, unless --setup creates keys";
+        advice += ". The token is empty unless --setup creates keys";
     }
     if !options.in_place {
-        advice += ". It runs in a copy of the working directory, unless you add --in-place";
+        advice += ". The command runs in a copy of the working directory unless you add --in-place";
     }
     advice
 }
@@ -230,18 +235,21 @@ fn describe_server_failure(server: &ServerRun, program: &ProgramResult) -> Strin
 
     if let Some(exit) = server.exit {
         return format!(
-            "the server ends without a fault: it ended with {exit}{printed}. It must keep running in the foreground"
+            "the server stops even without a fault: it exited with {exit}{printed}. It must keep running in \
+             the foreground"
         );
     }
     if server.ready_after.is_some() {
         return format!(
-            "a request fails without a fault, after another has succeeded: it ended with {}{printed}. The command must work repeatedly",
+            "a request fails without a fault, after another has succeeded: it exited with {}{printed}. The \
+             command must succeed every time it runs",
             program.exit
         );
     }
     format!(
-        "the server never got ready: {} failed in {}, the last with {}{printed}. Both must use the port in \
-         $STRONGROOM_PORT, so put the line of --server in single quotes. A slow start needs a larger --timeout",
+        "the server never became ready: {} failed in {}, the last with {}{printed}. The server and the \
+         request must both use the port in $STRONGROOM_PORT, so put the value of --server in single quotes. \
+         If the server starts slowly, use a larger --timeout",
         pluralize(server.request_count, "request"),
         human_duration(program.seconds),
         program.exit

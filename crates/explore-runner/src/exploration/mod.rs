@@ -85,7 +85,8 @@ pub(crate) fn run(context: &Context) -> Result<Outcome, RunnerError> {
     context.output.save_baseline(exploration.whole_command_run())?;
     if previous.is_some() {
         context.add_note(
-            "Only the plans of earlier findings run, so this says nothing about other calls and failures.",
+            "Only the plans of earlier findings run, so this report says nothing about other calls and \
+             failures.",
         );
     }
     exploration.print_baseline();
@@ -141,7 +142,8 @@ impl<'a> Exploration<'a> {
 
         if self.agenda.total == 0 {
             return Err(RunnerError::rejected(
-                "no call of the command fits --calls and --failures: run `strongroom explore --list` without them to see all plans",
+                "none of the command's calls matches --calls and --failures: run `strongroom explore \
+                 --list` without them to see all plans",
             ));
         }
         Ok(())
@@ -157,8 +159,9 @@ impl<'a> Exploration<'a> {
 
         if self.agenda.tests.is_empty() {
             return Err(RunnerError::rejected(
-                "the recording names no test that makes these calls: --test needs tests with one of Strongroom's \
-                 kits, or a runner that appends the line {\"test\":\"NAME\"} to $STRONGROOM_TRACE before each test",
+                "the trace lists no test that makes these calls: --test needs tests that use one of \
+                 Strongroom's test fixtures, or a test runner that appends the line {\"test\":\"NAME\"} to \
+                 $STRONGROOM_TRACE before each test",
             ));
         }
         Ok(())
@@ -398,7 +401,7 @@ impl<'a> Exploration<'a> {
             let recovery = human_duration(context.options.recovery.as_secs_f64());
             format!(", and {recovery} for each state in which the server is stuck")
         } else if self.agenda.required_tests_left() > 0 {
-            ", and more for each further test".to_owned()
+            ", and more for each additional test".to_owned()
         } else {
             String::new()
         };
@@ -412,8 +415,9 @@ impl<'a> Exploration<'a> {
         let seconds_left = context.time_left().as_secs_f64();
         if expected_seconds > seconds_left {
             context.add_note(&format!(
-                "All plans need about {time}, so the budget of {budget} is enough for about {:.0} of them. The same command then \
-                 continues. A larger --budget, --shard, --test or a shorter command cover more.",
+                "All plans need about {time}, so the budget of {budget} is enough for about {:.0} of them. \
+                 Run the same command again to continue. To cover more in one go, use a larger --budget, \
+                 --shard, --test or a shorter command.",
                 plan_count as f64 * seconds_left / expected_seconds
             ));
         }

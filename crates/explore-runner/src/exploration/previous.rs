@@ -37,7 +37,7 @@ impl PreviousExploration {
         let finding = finding.map(|name| find_finding(&report, name)).transpose()?;
         let invocation = output.read_invocation().ok_or_else(|| {
             RunnerError::rejected(format!(
-                "{} no longer has the command and its options: explore the command again",
+                "{} no longer contains the command and its options: explore the command again",
                 directory.display()
             ))
         })?;

@@ -180,10 +180,11 @@ pub(super) fn check_faults_fired(context: &Context, report: &Report) -> Result<(
         context.cancellation.check()?;
     }
     if let Some(run) = fault_runs.iter().find(|run| !run.reason.is_empty()) {
-        return Err(RunnerError::rejected(format!("no run can be judged: {}", run.reason)));
+        return Err(RunnerError::rejected(format!("no run can be evaluated: {}", run.reason)));
     }
     Err(RunnerError::rejected(format!(
-        "no fault fired in {}, because the command didn't repeat the calls of its baseline: give it fixed input",
+        "no fault fired in {}, because the command didn't repeat the calls that it made without a fault: \
+         give it fixed input",
         pluralize(fault_runs.len(), "run")
     )))
 }

@@ -58,7 +58,7 @@ impl Exploration<'_> {
         }
 
         context.add_note(&format!(
-            "This continues an unfinished exploration with {}. To begin again, delete {}.",
+            "This continues an unfinished exploration with {}. To start over, delete {}.",
             pluralize(previous_runs.len(), "run"),
             context.output.path.display()
         ));
@@ -69,7 +69,9 @@ impl Exploration<'_> {
         let recheck = self.run_plans(&examples.values().copied().collect::<Vec<_>>());
 
         if examples.iter().any(|(key, index)| self.has_lost_cause(*index, key)) {
-            context.add_note("A finding of the unfinished exploration is gone, so all plans run again.");
+            context.add_note(
+                "A finding of the unfinished exploration no longer occurs, so all plans run again.",
+            );
         } else {
             // Replace the repetitions with the earlier runs, because a cancellation may have left a
             // repetition unconfirmed.

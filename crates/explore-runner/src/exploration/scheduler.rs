@@ -318,7 +318,7 @@ impl<'a> Scheduler<'a> {
         if verdict.result == RunResult::Hang && result.has_timed_out && self.context.options.timeout.is_none()
         {
             self.context.add_note(
-                "The expected time doesn't include runs that hang. A shorter --timeout makes them end sooner.",
+                "The expected time doesn't include runs that hang. A shorter --timeout stops them sooner.",
             );
         }
 

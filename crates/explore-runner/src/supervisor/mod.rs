@@ -208,7 +208,7 @@ fn create_job_directory() -> Result<(PathBuf, File), RunnerError> {
     let parent = parent_directory();
     create_locked_directory(&parent).map_err(|error| {
         RunnerError::File(format!(
-            "no directory can be made in {}: {error}; set TMPDIR to a directory that you can write to",
+            "no directory can be created in {}: {error}; set TMPDIR to a directory that you can write to",
             parent.display()
         ))
     })

@@ -149,7 +149,7 @@ impl Stream {
     fn into_text(mut self) -> String {
         if self.is_truncated() {
             let omitted = self.total_bytes - 2 * KEPT_BYTES as u64;
-            self.head.extend(format!("\n[{omitted} bytes are left out]\n").bytes());
+            self.head.extend(format!("\n[{omitted} bytes omitted]\n").bytes());
         }
         self.head.extend(self.tail);
         String::from_utf8_lossy(&self.head).into_owned()

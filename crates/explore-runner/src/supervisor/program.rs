@@ -83,7 +83,8 @@ impl Program {
     pub(super) fn start(&self, daemon_input: Option<&mut ChildStdin>) -> Result<(Pid, Streams), RunnerError> {
         let mut child = self.spawn().map_err(|error| {
             let hint =
-                "name a program in PATH, or a path such as ./run-tests; a shell line needs sh -c '...'";
+                "specify a program in PATH, or a path such as ./run-tests; a shell command line needs sh -c \
+                 '...'";
             RunnerError::rejected(format!("{} can't be run: {error}; {hint}", self.argv[0].display()))
         })?;
 

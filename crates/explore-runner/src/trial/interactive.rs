@@ -30,7 +30,7 @@ const MIN_REQUEST_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) fn debug(context: &Context, debugger: &Debugger, plan: &Plan) -> Result<(), RunnerError> {
     let program = debugger.program();
     if find_program(None, &context.options.directory, &program).is_none() {
-        return Err(missing_program(&program, "install it, or name another with --under"));
+        return Err(missing_program(&program, "install it, or choose another debugger with --under"));
     }
 
     // The guard is declared before the job, so that it's dropped after the supervisor has cleaned up.
@@ -48,7 +48,7 @@ pub(crate) fn debug(context: &Context, debugger: &Debugger, plan: &Plan) -> Resu
         || Recording::parse(&active.read_recording()?).is_hit_by(plan, active.fault_line);
     if !has_fired {
         return Err(RunnerError::rejected(format!(
-            "the fault \"{}\" didn't fire before {} ended, so the finding wasn't tried",
+            "the fault \"{}\" didn't fire before {} exited, so the finding wasn't tried",
             plan.name,
             program.display()
         )));
@@ -102,12 +102,13 @@ impl ActiveTrial<'_> {
         }
         if plan.is_aws() {
             return Ok(
-                "it fires once; set a breakpoint yourself, since no library of Strongroom sees an AWS call",
+                "the fault fires once; set a breakpoint yourself, because AWS calls don't pass through a \
+                 Strongroom library",
             );
         }
 
         stacks::set_breakpoint(self.job, self.fault_line)?;
-        Ok("it fires once, and a native debugger stops there with SIGTRAP")
+        Ok("the fault fires once, and a native debugger stops at that call with SIGTRAP")
     }
 
     /// Waits until the debugger exits, and meanwhile keeps sending requests to a server. Returns whether the

@@ -203,8 +203,8 @@ impl ActiveTrial<'_> {
         if self.trial.plan.is_none() && !server.survivors.is_empty() {
             ignores_sigterm.store(true, Ordering::Relaxed);
             self.context.add_note(
-                "The server doesn't end within 3 s after SIGTERM, so each run ends with SIGKILL. Make it handle that \
-                 signal if it must clean up outside its working directory and TMPDIR.",
+                "The server doesn't exit within 3 s of SIGTERM, so each run ends with SIGKILL. Make the \
+                 server handle SIGTERM if it must clean up outside its working directory and TMPDIR.",
             );
         }
         Ok(server)

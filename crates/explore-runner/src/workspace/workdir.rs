@@ -80,8 +80,8 @@ impl Workdir {
 
         if entry_count > MAX_ENTRIES || total_size > MAX_WRITTEN_BYTES {
             return Err(RunnerError::rejected(format!(
-                "each job needs a copy of {}, but it has more than 1 GiB or 100,000 files: start in a directory with only what \
-                 the command needs, or add --in-place",
+                "each job needs a copy of {}, but it has more than 1 GiB or 100,000 files: start in a \
+                 directory that contains only what the command needs, or add --in-place",
                 source.display()
             )));
         }

@@ -203,8 +203,9 @@ impl Baseline {
         let mut notes = Vec::new();
         if self.calls_vary() {
             notes.push(
-                "The command's calls differ from run to run. So plans also name the mechanism and the key of a call, and some \
-                 faults may not happen. Fixed input and one thread make runs the same."
+                "The command's calls differ from run to run, so plans also select a call by its mechanism \
+                 and key, and some faults may not fire. To make runs repeatable, use fixed input and a \
+                 single thread."
                     .to_owned(),
             );
         }
@@ -221,7 +222,8 @@ impl Baseline {
         }
         if self.is_suite {
             return Some(
-                "The command runs tests, so its output isn't compared. A command that does one real task finds more.",
+                "The command runs tests, so its output isn't compared. Exploring a command that does one \
+                 real task usually finds more bugs.",
             );
         }
         self.output.note()
@@ -265,19 +267,24 @@ fn call_notes(recording: &Recording) -> Vec<String> {
     if let Some(caller) = callers.find(|caller| caller.line.is_none() && !caller.is_runtime()) {
         let binary = caller.file.rsplit_once("+0x").map(|(binary, _)| binary).or(caller.function.as_deref());
         notes.push(format!(
-            "{} has no debug symbols, so findings can't name its lines. If it's your own code, build it with -g.",
+            "{} has no debug symbols, so findings can't show its source lines. If it's your own code, build \
+             it with -g.",
             binary.unwrap_or("The program")
         ));
     }
 
     if recording.targets().any(RecordedCall::is_identified_by_key) {
-        notes
-            .push("Findings can't name the lines of these AWS calls: that works only with boto3.".to_owned());
+        notes.push(
+            "Findings can't show the source lines of these AWS calls. Source lines are available only with \
+             boto3."
+                .to_owned(),
+        );
     }
 
     if recording.targets().all(|call| call.offset < recording.ready_at) {
         notes.push(
-            "Only the server's start makes calls, so no fault is tried during a request. Send one that needs the HSM each time."
+            "The server makes calls only during startup, so no fault is tried during a request. Send a \
+             request that uses the HSM every time."
                 .to_owned(),
         );
     }

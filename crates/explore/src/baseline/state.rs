@@ -196,7 +196,7 @@ impl ExpectedState {
         let mut changed = Vec::new();
         for (path, expected) in &self.files {
             if state.files.get(path).is_some_and(|file| has_other_content(file, expected, strictness)) {
-                let text = format!("{path} has other content");
+                let text = format!("{path} has different content");
                 changed.push(Difference::new(text, "a file differs").uncertain());
             }
         }

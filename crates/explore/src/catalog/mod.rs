@@ -301,7 +301,7 @@ impl fmt::Display for FailureKind {
 
 /// A string isn't the name of a [`FailureKind`]. The message lists the valid names.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the failures are {}", FailureKind::ALL.map(FailureKind::name).join(", "))]
+#[error("the valid failures are {}", FailureKind::ALL.map(FailureKind::name).join(", "))]
 pub struct UnknownFailureError;
 
 impl FromStr for FailureKind {

@@ -18,7 +18,7 @@ const REMOVAL_TIME: Duration = Duration::from_millis(500);
 /// The delay that the failure `slow` adds to a call.
 const SLOW_DELAY: Duration = Duration::from_secs(3);
 const HANG_ACTION: &str = "hang = \"120s\"";
-const RESTORES_SESSIONS: &str = "restores sessions and logins by itself";
+const RESTORES_SESSIONS: &str = "restores sessions and logins automatically";
 /// An ECDSA signature consists of the numbers `r` and `s`, and each gets a plan of its own.
 const LEADING_ZEROS: [(UnusualAnswer, Option<&str>); 2] =
     [(LeadingZeroR, None), (LeadingZeroS, Some("of s"))];
@@ -56,7 +56,7 @@ pub(super) const OUTAGE: FailureSpec = FailureSpec {
 pub(super) const LOST_REPLY: FailureSpec = FailureSpec {
     name: "lost-reply",
     round: 1,
-    meaning: "the HSM does the work, but its reply is lost",
+    meaning: "the HSM does the work, but its response is lost",
     tried: Tried::ByAll,
     targets: Targets::EachGroup,
     effect: Effect::LostReply,
@@ -71,7 +71,7 @@ pub(super) const LOST_REPLY: FailureSpec = FailureSpec {
 pub(super) const LOGOUT: FailureSpec = FailureSpec {
     name: "logout",
     round: 1,
-    meaning: "the login ends before this call",
+    meaning: "the user is logged out before this call",
     tried: Tried::ByAll,
     targets: Targets::EachGroup,
     effect: Effect::Rejection,
@@ -86,7 +86,7 @@ pub(super) const LOGOUT: FailureSpec = FailureSpec {
 pub(super) const RESTART: FailureSpec = FailureSpec {
     name: "restart",
     round: 1,
-    meaning: "the HSM restarts before this call, which ends all sessions and the login",
+    meaning: "the HSM restarts before this call, which closes all sessions and logs the user out",
     tried: Tried::ByExplore,
     targets: Targets::EachGroup,
     effect: Effect::Rejection,
@@ -101,7 +101,7 @@ pub(super) const RESTART: FailureSpec = FailureSpec {
 pub(super) const THROTTLED: FailureSpec = FailureSpec {
     name: "throttled",
     round: 1,
-    meaning: "every attempt of this call gets ThrottlingException",
+    meaning: "every attempt of this call fails with ThrottlingException",
     tried: Tried::ByAll,
     targets: Targets::EachGroup,
     effect: Effect::Rejection,
@@ -123,7 +123,8 @@ pub(super) const STALE: FailureSpec = FailureSpec {
     span: Span::Call,
     loss: None,
     clean_error: CleanError::Suspicious(
-        "The program gives up if AWS doesn't show a new resource yet, which is normal. Retry for some seconds",
+        "The program gives up if a new AWS resource isn't visible yet, although that delay is normal. Retry \
+         for a few seconds",
     ),
     hidden_by: None,
     pkcs11: never,
@@ -133,7 +134,7 @@ pub(super) const STALE: FailureSpec = FailureSpec {
 pub(super) const LEADING_ZERO: FailureSpec = FailureSpec {
     name: "leading-zero",
     round: 1,
-    meaning: "this ECDSA signature has a number that begins with a zero byte, as some do by chance",
+    meaning: "r or s of this ECDSA signature begins with a zero byte, which sometimes happens by chance",
     tried: Tried::ByExplore,
     targets: Targets::EachGroup,
     // This also stands for `LeadingZeroS`, which the evaluator treats the same way.
@@ -181,7 +182,7 @@ pub(super) const OTHER_SLOT: FailureSpec = FailureSpec {
 pub(super) const REPEATED: FailureSpec = FailureSpec {
     name: "repeated",
     round: 1,
-    meaning: "the server gets many requests in a row, and no call fails",
+    meaning: "the server receives many requests in a row, and no call fails",
     tried: Tried::OnServers,
     targets: Targets::WholeRun,
     effect: Effect::Load(Load::Repeated),
@@ -244,7 +245,7 @@ pub(super) const NO_SESSION_KEYS: FailureSpec = FailureSpec {
 pub(super) const NO_KEY: FailureSpec = FailureSpec {
     name: "no-key",
     round: 2,
-    meaning: "the HSM that gets this call lacks the key",
+    meaning: "the HSM that receives this call doesn't have the key",
     tried: Tried::ByExplore,
     targets: Targets::EachGroup,
     effect: Effect::Rejection,
@@ -274,7 +275,7 @@ pub(super) const SLOW: FailureSpec = FailureSpec {
 pub(super) const REINITIALIZE: FailureSpec = FailureSpec {
     name: "reinitialize",
     round: 2,
-    meaning: "all calls fail until C_Finalize and C_Initialize",
+    meaning: "all calls fail until the program calls C_Finalize and C_Initialize",
     // By default, this is only tried on servers. A command recovers anyway, because its next run initializes
     // the module again.
     tried: Tried::OnServers,
@@ -371,7 +372,7 @@ pub(super) const NODE: FailureSpec = FailureSpec {
 pub(super) const BROKEN: FailureSpec = FailureSpec {
     name: "broken",
     round: 3,
-    meaning: "the connection breaks before the HSM gets this call",
+    meaning: "the connection breaks before the HSM receives this call",
     tried: Tried::ByExplore,
     targets: Targets::EachFunction,
     effect: Effect::Failover,

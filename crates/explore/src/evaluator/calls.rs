@@ -58,8 +58,8 @@ impl Evaluator<'_> {
 
         Some(RunHint::new(
             "unidentified-retry",
-            "A request without an invocation ID was retried. If the SDK did that, the program's error handling \
-             wasn't tried: use the SDK's default number of retries",
+            "A request without an invocation ID was retried. If the SDK made that retry, the program's own \
+             error handling wasn't tested. Use the SDK's default number of retries",
         ))
     }
 
@@ -333,7 +333,7 @@ impl Evaluator<'_> {
             let finishes_loop = remaining > MIN_LASTING_FAILURES && 4 * iterations >= 3 * remaining;
             if finishes_loop && count_obtained(after, product) == 0 {
                 return Some(self.lasting_finding(format!(
-                    "the fault is over and it keeps running, but {product} never succeeds again, \
+                    "the fault is over and the program keeps running, but {product} never succeeds again, \
                      instead of {remaining} times"
                 )));
             }

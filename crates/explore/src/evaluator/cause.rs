@@ -200,7 +200,7 @@ impl Evaluator<'_> {
             UnusualAnswer::ShortPage => (Mistake::IncompleteList, "reads only one page of"),
             // The verdict must be a crash, because `evaluate` turns all other results of this fault into
             // hints.
-            UnusualAnswer::OtherSlot => (Mistake::Crash, "crashes on further slots from"),
+            UnusualAnswer::OtherSlot => (Mistake::Crash, "crashes on additional slots from"),
         };
 
         let call = self.since_fault().first();

@@ -57,10 +57,10 @@ impl Evaluator<'_> {
     /// Evaluates a server that received repeated or overlapping requests.
     fn evaluate_requests(&self, load: Load, server: &ServerRun) -> Verdict {
         if server.ready_after.is_none() {
-            return Verdict::harmless(RunResult::NotReached, "the server didn't get ready".to_owned());
+            return Verdict::harmless(RunResult::NotReached, "the server didn't become ready".to_owned());
         }
         if self.run.ended.exit.exceeded_size_limit() {
-            let reason = "the requests exceed a limit of the run".to_owned();
+            let reason = "the requests exceed the run's limit on calls, output or files".to_owned();
             return Verdict::harmless(RunResult::NotReached, reason);
         }
 
@@ -82,7 +82,7 @@ impl Evaluator<'_> {
         }
 
         if server.exit == Some(Exit::Code(0)) {
-            return inconclusive(&failure, "It must keep running.");
+            return inconclusive(&failure, "The server must keep running.");
         }
         if load == Load::Parallel && result != RunResult::Hang {
             return inconclusive(
@@ -100,8 +100,8 @@ impl Evaluator<'_> {
         let served = pluralize(server.served.len(), "request");
         if let Some(exit) = server.exit {
             return Some(match load {
-                Load::Repeated => format!("the server ends with {exit} after {served}"),
-                Load::Parallel => format!("the server ends with {exit} when requests overlap"),
+                Load::Repeated => format!("the server exits with {exit} after {served}"),
+                Load::Parallel => format!("the server exits with {exit} when requests overlap"),
             });
         }
         if server.failure_count == 0 {
@@ -208,7 +208,9 @@ impl Evaluator<'_> {
 fn leak_finding(leak: &Leak<'_>, failure: Option<&str>) -> Verdict {
     let [first, second, last] = leak.counts;
     let then = failure.map(|failure| format!(", and then {failure}")).unwrap_or_default();
-    let reason = format!("it holds {first}, {second} and {last} after each third of its requests{then}");
+    let reason = format!(
+        "it holds {first}, {second} and {last} after one third, two thirds and all of its requests{then}"
+    );
     Verdict::finding(RunResult::Leak, Difference::new(reason, LEAK_RULE))
 }
 
@@ -223,7 +225,7 @@ fn race_finding(result: RunResult, failure: &str, loser: &RecordedCall) -> Verdi
 
 /// Returns the verdict for requests whose failure may not be the server's fault.
 fn inconclusive(failure: &str, explanation: &str) -> Verdict {
-    let note = format!("A plan with more requests isn't judged: {failure}. {explanation}");
+    let note = format!("A load test is inconclusive: {failure}. {explanation}");
     Verdict { note: Some(note), ..Verdict::harmless(RunResult::NotReached, failure.to_owned()) }
 }
 

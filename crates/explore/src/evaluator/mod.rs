@@ -286,7 +286,7 @@ impl Evaluator<'_> {
                 ENDLESS_RULE,
             ),
             (_, Some(last)) if limit == Limit::Calls || self.keeps_calling() => (
-                format!("it keeps making calls, the last is {} ({})", last.function, last.result),
+                format!("it keeps making calls, most recently {} ({})", last.function, last.result),
                 ENDLESS_RULE,
             ),
             (_, Some(last)) => {
@@ -295,7 +295,7 @@ impl Evaluator<'_> {
             (_, None) => ("its first call never returned".to_owned(), WAITING_RULE),
         };
 
-        let prefix = format!("no end after {}; ", human_duration(self.run.ended.seconds));
+        let prefix = format!("still running after {}; ", human_duration(self.run.ended.seconds));
         Some(Verdict::finding_with_prefix(RunResult::Hang, &prefix, Difference::new(text, rule)))
     }
 

@@ -27,8 +27,8 @@ impl Evaluator<'_> {
 
         let reason = if let Some(exit) = server.exit {
             match server.ready_after {
-                None => format!("the server ended with {exit} before it was ready"),
-                Some(_) => format!("the server ended with {exit}"),
+                None => format!("the server exited with {exit} before it was ready"),
+                Some(_) => format!("the server exited with {exit}"),
             }
         } else {
             let Some(recovery) = server.recovery else {
@@ -40,7 +40,10 @@ impl Evaluator<'_> {
             }
 
             let requests = pluralize(server.failure_count, "request");
-            format!("{requests} failed, and it worked again after {}", human_duration(recovery.seconds))
+            format!(
+                "{requests} failed, and the server worked again after {}",
+                human_duration(recovery.seconds)
+            )
         };
 
         let mut verdict = self.clean_error(reason, expect);
@@ -75,7 +78,7 @@ impl Evaluator<'_> {
         }
 
         let (result, symptom) = if exit.is_stopped() {
-            (RunResult::Hang, "requests get no answer".to_owned())
+            (RunResult::Hang, "requests get no response".to_owned())
         } else if failure_count < request_count {
             (RunResult::Lasting, format!("{failure_count} of {request_count} requests fail"))
         } else {

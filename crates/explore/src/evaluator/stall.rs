@@ -91,7 +91,7 @@ impl Evaluator<'_> {
             let evidence = match stall.recurring_failure {
                 Some(call) => format!("{} returns {} for {requests}", call.function, call.result),
                 None if stall.makes_calls => format!("its calls succeed, but requests fail{last_call}"),
-                None => format!("requests fail, and it makes no more calls for them{last_call}"),
+                None => format!("requests fail, and the server no longer makes calls for them{last_call}"),
             };
             (self.missing_recovery(stall), evidence)
         };
@@ -109,7 +109,7 @@ impl Evaluator<'_> {
         // If the server binds its port without a fault, but hasn't in this run, it's stuck in its startup.
         let never_listened = baseline.is_listening && !server.is_listening && server.ready_after.is_none();
         if never_listened && !stall.makes_calls {
-            return Some("the server never got ready");
+            return Some("the server never became ready");
         }
         if self.run.ended.exit.is_stopped() || (!stall.makes_calls && self.requests_time_out(server)) {
             return Some("requests get no response");

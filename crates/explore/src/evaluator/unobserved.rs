@@ -9,15 +9,15 @@ impl Evaluator<'_> {
     pub(super) fn detect_unobserved_effect(&self) -> Option<Verdict> {
         let (reason, note) = if self.has_hit_unrecorded_call() {
             (
-                "the fault hit a call that isn't in the recording",
-                "Some faults hit a process that doesn't record its calls, so their runs aren't judged. Let all \
-                 processes keep the variable STRONGROOM_TRACE.",
+                "the fault hit a call that isn't in the trace",
+                "Some faults hit a process that doesn't record a trace, so their runs aren't evaluated. \
+                 Make sure that every process inherits the variable STRONGROOM_TRACE.",
             )
         } else if self.has_untested_worker() {
             (
-                "no later request reached the process that met the fault",
-                "After some faults, other workers served all requests, so it's unknown whether the worker that \
-                 met the fault recovers. Start the server with one worker.",
+                "no later request reached the process that the fault hit",
+                "After some faults, other workers served all requests, so it's unknown whether the affected \
+                 worker recovers. Start the server with one worker.",
             )
         } else {
             return None;

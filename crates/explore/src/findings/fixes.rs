@@ -17,18 +17,20 @@ pub(crate) fn suggested_fix(mistake: Mistake, plan: &Plan) -> (&'static str, Str
     let (anchor, text) = match (mistake, failure.effect) {
         (Mistake::Leak, _) | (_, Effect::Load(Load::Repeated)) => (
             "release-what-a-request-acquires",
-            "Close each session and destroy each session object before the request ends, or return them to a pool \
-             with a limit. Do that on every path.",
+            "Close each session and destroy each session object before the request ends, or return them to \
+             a pool with a limit. Do so on error paths, too.",
         ),
         (Mistake::Race | Mistake::Exhaustion, _) | (_, Effect::Load(Load::Parallel)) => (
             "give-each-thread-a-session",
-            "A session runs one operation at a time, so take it from a pool or lock it from the Init call to the \
-             result. All sessions share one login, so don't log in or out for a single request.",
+            "A session runs one operation at a time, so take a session from a pool, or lock it from the \
+             Init call until the operation finishes. All sessions share one login, so don't log in or out \
+             for a single request.",
         ),
         (Mistake::ShortSignature, _) => (
             "encode-signatures-with-a-library",
-            "The numbers of an ECDSA signature have a fixed length in PKCS#11 and JOSE, and no leading zeros in \
-             DER. Convert them as integers, and pad each to the length of the curve's order.",
+            "The numbers r and s of an ECDSA signature have a fixed length in PKCS#11 and JOSE, and no \
+             leading zeros in DER. Convert them as integers, and pad each to the length of the curve's \
+             order.",
         ),
         (Mistake::IncompleteList, _) => (
             "read-every-page",
@@ -37,8 +39,8 @@ pub(crate) fn suggested_fix(mistake: Mistake, plan: &Plan) -> (&'static str, Str
         ),
         (_, Effect::UnusualResponse(_)) => (
             "choose-the-token-by-its-label",
-            "A module can have any number of slots, in any order. Ask for their number, and skip those without \
-             your token.",
+            "A module can have any number of slots, in any order. Query the number of slots, and skip the \
+             slots that don't hold your token.",
         ),
         (Mistake::EarlyOverwrite, _) => (
             "replace-results-atomically",
@@ -70,13 +72,13 @@ pub(crate) fn suggested_fix(mistake: Mistake, plan: &Plan) -> (&'static str, Str
         ),
         (Mistake::StaleState | Mistake::NoRollback | Mistake::NoRetry, Effect::NotVisible) => (
             "wait-for-new-keys",
-            "AWS is eventually consistent, so retry for some seconds if a new resource isn't visible yet. If you \
-             give up, delete what you have created.",
+            "AWS is eventually consistent, so retry for a few seconds if a new resource isn't visible yet. \
+             If you give up, delete what you have created.",
         ),
         (Mistake::NoRollback, _) | (Mistake::Duplicate | Mistake::NoRetry, Effect::LostReply) => (
             "make-changes-idempotent",
-            "A failed change may have been carried out, so check for its result before you retry it. Undo \
-             half-finished work, or let the next run complete it.",
+            "A change may take effect even though its call fails, so check for its result before you retry. \
+             Undo half-finished work, or let the next run complete it.",
         ),
         (Mistake::IgnoredError | Mistake::Duplicate, _) => (
             "check-every-result",

@@ -115,8 +115,8 @@ pub fn findings(
             finding.known = Some(acceptance.reason.to_owned());
             if let Some(outdated_id) = acceptance.outdated_id {
                 notes.push(format!(
-                    "The known ID {outdated_id} is from an earlier version of the program or of Strongroom, and may fit \
-                     another caller, too. Replace it with {id}."
+                    "The known ID {outdated_id} is from an earlier version of the program or of Strongroom, \
+                     and may match another caller, too. Replace it with {id}."
                 ));
             }
         } else {
@@ -198,15 +198,15 @@ fn ineffective_id_notes(shared_ids: &BTreeMap<&str, Vec<&str>>, unused_ids: &[&s
     let mut notes = Vec::new();
     for (known_id, finding_ids) in shared_ids {
         notes.push(format!(
-            "The known ID {known_id} covers more than one caller, so it doesn't accept {}. Replace it with the ID \
-             of the finding that you have reviewed.",
+            "The known ID {known_id} matches more than one caller, so it doesn't accept {}. Replace it with \
+             the ID of the finding that you have reviewed.",
             finding_ids.join(" or ")
         ));
     }
 
     let unused = unused_ids.join(", ");
     if !unused.is_empty() {
-        notes.push(format!("These known IDs match no finding of these runs: {unused}."));
+        notes.push(format!("These known IDs match no finding in this exploration: {unused}."));
     }
     notes
 }
@@ -221,7 +221,10 @@ fn client_condition<'a>(plans: impl Iterator<Item = &'a Plan>) -> Option<String>
         }
         behaviors.push(plan.failure.spec().hidden_by?);
     }
-    Some(format!("it matters unless your HSM's client {}", distinct(behaviors.into_iter()).join(", and ")))
+    Some(format!(
+        "this finding applies unless your HSM's client {}",
+        distinct(behaviors.into_iter()).join(", and ")
+    ))
 }
 
 /// Returns a run's fault plan with explanatory comments, ready to be attached to a bug report.
@@ -230,11 +233,14 @@ fn commented_plan(run: &Run, command: &str) -> String {
     let mut comments = vec![
         format!("Command:  {command}"),
         format!("Fault:    {} ({})", plan.name, plan.failure.meaning()),
-        "Expected: the right result, or an error that leaves nothing wrong".to_owned(),
+        "Expected: the correct result, or a clean error that does no damage".to_owned(),
         format!("Observed: {}: {}", run.result, run.reason),
     ];
     if plan.cluster != MAIN_CLUSTER {
-        comments.push(format!("The plan is for cluster {} of those that the command starts.", plan.cluster));
+        comments.push(format!(
+            "The plan applies to cluster {} among the clusters that the command starts.",
+            plan.cluster
+        ));
     }
 
     let comments: String =

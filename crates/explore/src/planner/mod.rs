@@ -134,9 +134,7 @@ struct Target<'a> {
 
 /// The selection has more calls than the planner creates plans for.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "more than {MAX_CALLS} calls would get plans: leave out --thorough, or choose functions with --calls"
-)]
+#[error("more than {MAX_CALLS} calls would get plans: omit --thorough, or select functions with --calls")]
 pub struct TooManyCallsError;
 
 impl Plans {

@@ -60,7 +60,7 @@ fn test_cases(report: &Report) -> Vec<TestCase<'_>> {
     }
 
     for plan in &report.left {
-        let message = "not run: the exploration ended before this plan".to_owned();
+        let message = "not run: the exploration ended before this plan could run".to_owned();
         cases.push(TestCase::skipped(&plan.function, &plan.name, message));
     }
 
@@ -120,8 +120,8 @@ fn failure(report: &Report, finding: &Finding, run: &Run) -> Outcome {
     lines.extend(run.detail.differences.iter().map(|difference| format!("Difference: {difference}")));
     lines.extend(finding.trigger_clauses());
     lines.extend(finding.location_clauses().iter().map(|location| format!("Place: {location}")));
-    lines.push(format!("Remedy: {} See {}", finding.remedy, finding.remedy_link));
-    lines.push(format!("See it again: {}", report.replay_command(finding)));
+    lines.push(format!("Fix: {} See {}", finding.remedy, finding.remedy_link));
+    lines.push(format!("Reproduce: {}", report.replay_command(finding)));
 
     lines.extend([String::new(), "Plan:".to_owned()]);
     lines.extend(run.plan.text.lines().map(str::to_owned));

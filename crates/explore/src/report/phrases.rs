@@ -49,7 +49,7 @@ pub(super) fn fault_clause(plan: &Plan) -> String {
     // Only the failure named `error` gets here. Its `meaning()` covers both PKCS#11 and AWS, so name the
     // exact error instead.
     match AwsService::of(&plan.function) {
-        Some(service) => format!("every attempt of this call gets {}", service.internal),
+        Some(service) => format!("every attempt of this call fails with {}", service.internal),
         None => "this one call returns CKR_DEVICE_ERROR".to_owned(),
     }
 }
@@ -87,7 +87,10 @@ impl Report {
         if self.untried_calls == 0 {
             return None;
         }
-        Some(format!("no run has failed {} of the baseline", pluralize(self.untried_calls, "other call")))
+        Some(format!(
+            "no fault was injected into {} that the command makes",
+            pluralize(self.untried_calls, "other call")
+        ))
     }
 
     /// Returns a message about the calls that can't be given a fault at all, if there are any.
@@ -96,7 +99,7 @@ impl Report {
             return None;
         }
         let calls = pluralize(self.unreached_calls, "call");
-        Some(format!("Not tried: {calls} that no plan can reach. A note says why."))
+        Some(format!("Not tried: {calls} that no plan can reach. The notes explain why."))
     }
 
     /// Names the service whose calls the plans fail: `HSM`, `AWS` or both.
@@ -148,7 +151,7 @@ impl Finding {
         // or the reader would blame this caller.
         if self.result == RunResult::Damage {
             return format!(
-                "the failed call is in {caller}; other code may have destroyed the result before"
+                "the failed call is in {caller}; other code may have destroyed the result earlier"
             );
         }
         format!("called in {caller}")

@@ -95,8 +95,8 @@ fn finding_block(report: &Report, finding: &Finding) -> Vec<Line> {
 fn fix_clause(report: &Report, finding: &Finding) -> String {
     let first = report.findings.iter().find(|other| other.is_new() && other.remedy == finding.remedy);
     match first {
-        Some(first) if first.name != finding.name => format!("remedy: as for {}", first.name),
-        _ => format!("remedy: {} See {}", finding.remedy, finding.remedy_link),
+        Some(first) if first.name != finding.name => format!("fix: same as for {}", first.name),
+        _ => format!("fix: {} See {}", finding.remedy, finding.remedy_link),
     }
 }
 
@@ -158,8 +158,8 @@ fn summary_block(report: &Report) -> Vec<Line> {
     let first_new = report.findings.iter().find(|finding| finding.is_new());
     if let Some(finding) = first_new.or(report.findings.first()) {
         let replay = report.replay_command(finding);
-        lines.push(Line::Verbatim(format!("See one again: {replay}")));
-        lines.push(Line::Verbatim(format!("Debug it: {replay} --under gdb")));
+        lines.push(Line::Verbatim(format!("Reproduce: {replay}")));
+        lines.push(Line::Verbatim(format!("Debug: {replay} --under gdb")));
     }
 
     if let Some(finding) = first_new {

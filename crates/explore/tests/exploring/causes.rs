@@ -216,7 +216,7 @@ fn deadlock_at_the_start_and_in_a_request_is_one_hang() {
     request.server.as_mut().unwrap().latest_failures[0].seconds = 5.0;
     let [hang] = &of_server(&[(Error, start), (Error, request)], &[])[..] else { panic!("not one finding") };
     assert_eq!(hang.result, RunResult::Hang);
-    assert!(hang.reason.contains("never got ready; its last call is C_OpenSession"), "{}", hang.reason);
+    assert!(hang.reason.contains("never became ready; its last call is C_OpenSession"), "{}", hang.reason);
 }
 
 #[test]

@@ -71,8 +71,8 @@ fn a_mistake_in_the_file_is_named() {
         ("id = 'a'", "missing field `reason`"),
         ("id = 12\nreason = 'r'", "line 2: write a quoted string"),
         ("reason = 'r'", "entry 1: it would hide all findings"),
-        ("id = 'a'\nreason = ' '", "entry 1: its reason is empty"),
-        ("failures = 'logoff'\nreason = 'r'", "\"logoff\" is wrong: the failures are error, outage"),
+        ("id = 'a'\nreason = ' '", "entry 1: `reason` is empty"),
+        ("failures = 'logoff'\nreason = 'r'", "\"logoff\" is wrong: the valid failures are error, outage"),
     ] {
         let error =
             KnownFindings::parse(format!("[[known]]\n{entry}").as_bytes()).expect_err(entry).to_string();

@@ -42,7 +42,7 @@ fn usage_table(title: &str, list: &[Usage]) -> String {
             "<span class=\"chip warn\">never tried</span>".to_owned()
         } else if usage.runs == 0 {
             // Only `C_Finalize` gets here. No fault can hit it, so it doesn't count as untried.
-            "<span class=\"quiet\">no plan can fail it</span>".to_owned()
+            "<span class=\"quiet\">no plan can make it fail</span>".to_owned()
         } else {
             usage.runs.to_string()
         };

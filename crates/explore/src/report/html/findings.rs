@@ -53,8 +53,10 @@ fn card(report: &Report, runs: &[RunEntry], finding: &Finding, number: usize) ->
 
     format!(
         "<details class=\"card finding {color}\" id=\"finding-{number}\"{open}>\n\
-         <summary><h3>{name} {chip} <span>{meaning}</span></h3></summary>\n{notice}\
-         <dl class=\"facts\">{description}{condition}{fix}{other_runs}<dt>See it again</dt><dd>{replay}</dd></dl>\n{evidence}{footer}</details>\n",
+         <summary><h3>{name} {chip} <span>{meaning}</span></h3></summary>\n\
+         {notice}<dl class=\"facts\">{description}{condition}{fix}{other_runs}<dt>Reproduce</dt><dd>{replay}\
+         </dd></dl>\n\
+         {evidence}{footer}</details>\n",
         color = color_class(status),
         open = if status == RunStatus::Known { "" } else { " open" },
         name = Escaped(&finding.name),
@@ -97,7 +99,8 @@ fn fix_item(finding: &Finding) -> String {
     });
 
     format!(
-        "<dt>Remedy</dt><dd><p>{}</p><details><summary>Surviving HSM failures: {}</summary>{examples}</details></dd>",
+        "<dt>Fix</dt><dd><p>{}</p><details><summary>Surviving HSM failures: {}</summary>{examples}</details>\
+         </dd>",
         Escaped(&finding.remedy),
         code(&finding.remedy_link),
     )
@@ -136,10 +139,10 @@ fn other_runs_item(entries: &[&RunEntry]) -> String {
 fn card_footer(report: &Report, finding: &Finding) -> String {
     let id = code(&finding.id);
     let mut html = match finding.known {
-        Some(_) => format!("<p class=\"quiet\">The finding's id is {id}.</p>"),
+        Some(_) => format!("<p class=\"quiet\">The finding's ID is {id}.</p>"),
         None => format!(
-            "<details><summary>Accept it as known (id {id})</summary>\
-             <p>Add this to {}. The finding then stays in the report, but no longer fails the exploration.</p>{}</details>",
+            "<details><summary>Accept it as known (id {id})</summary><p>Add this entry to {}. The finding \
+             then stays in the report, but no longer fails the exploration.</p>{}</details>",
             code(&report.known_file),
             copyable(finding.known_entry()),
         ),

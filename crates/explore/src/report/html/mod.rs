@@ -62,9 +62,9 @@ pub fn html(report: &Report) -> String {
 fn remarks(report: &Report) -> String {
     let hints: Vec<_> = report.hint_details.iter().map(Hint::message).collect();
     let kinds = [
-        ("Hints", "These are suspicious, but aren't findings.", &hints),
-        ("Notes", "These are about the exploration itself.", &report.notes),
-        ("Advice", "This is about the calls that the command makes without a fault.", &report.advice),
+        ("Hints", "This behavior is suspicious, but doesn't count as a finding.", &hints),
+        ("Notes", "These notes are about the exploration itself.", &report.notes),
+        ("Advice", "This advice is about the calls that the command makes without a fault.", &report.advice),
     ];
 
     render_each(kinds.iter().filter(|(_, _, messages)| !messages.is_empty()), |(title, about, messages)| {

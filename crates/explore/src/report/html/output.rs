@@ -29,8 +29,9 @@ pub(super) fn comparison(faulty: &CapturedOutput, baseline: Option<&CapturedOutp
     }
 
     format!(
-        "<div class=\"pair\"><div><h4>Output without a fault <small>− marks what the run lacks</small></h4>{}</div>\
-         <div><h4>Output with the fault <small>+ marks what is new</small></h4>{}</div></div>\n",
+        "<div class=\"pair\"><div><h4>Output without a fault <small>− marks lines that are missing with the \
+         fault</small></h4>{}</div><div><h4>Output with the fault <small>+ marks new lines</small></h4>{}\
+         </div></div>\n",
         marked_output(baseline, faulty, "del"),
         marked_output(faulty, baseline, "ins"),
     )

@@ -34,7 +34,8 @@ pub(super) fn panels(report: &Report, runs: &[RunEntry]) -> String {
             evidence
         } else {
             plan_block(plan_text)
-                + "<p class=\"quiet\">The page has too many runs to show the output and calls of each.</p>"
+                + "<p class=\"quiet\">This report has too many runs to include each run's output and calls.\
+                    </p>"
         };
         html += &panel(report, entry, &body);
     }
@@ -82,12 +83,13 @@ fn call_context(plan: &Plan) -> String {
 
 fn describe_exit(run: &Run) -> String {
     if run.cut_short {
-        return "Another run had waited in vain in this state, so this one ended".to_owned();
+        return "An earlier run never recovered from the same state, so Strongroom stopped this run"
+            .to_owned();
     }
     match run.exit_code {
-        Some(code) => format!("The command ended with exit code {code}"),
-        None if run.result == RunResult::Hang => "Strongroom ended the command".to_owned(),
-        None => "A signal ended the command".to_owned(),
+        Some(code) => format!("The command exited with code {code}"),
+        None if run.result == RunResult::Hang => "Strongroom stopped the command".to_owned(),
+        None => "A signal terminated the command".to_owned(),
     }
 }
 
@@ -116,7 +118,7 @@ fn panel(report: &Report, entry: &RunEntry, body: &str) -> String {
     let RunEntry { index, run, finding, status } = *entry;
     let finding = render_each(finding, |(finding_index, finding)| {
         format!(
-            "<dt>Finding</dt><dd><a href=\"#finding-{}\">{}</a>. See its example again: {}</dd>",
+            "<dt>Finding</dt><dd><a href=\"#finding-{}\">{}</a>. Reproduce it: {}</dd>",
             finding_index + 1,
             Escaped(&finding.name),
             code(&report.replay_command(finding)),

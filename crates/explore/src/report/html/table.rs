@@ -35,12 +35,14 @@ pub(super) fn table(report: &Report, runs: &[RunEntry]) -> String {
     };
 
     format!(
-        "<p class=\"quiet\">Each row is a call, in the order in which the command makes them; #2 is the second call of its function. \
-         Each column is a way in which a call fails. \
-         A cell shows what the command did then, and opens the details of that run. \
-         The <a href=\"#legend\">legend</a> explains the words.</p>\n\
-         {filter}<div class=\"grid\"><table>\n<thead><tr><th scope=\"col\">Call</th>{head}</tr></thead>\n\
-         <tbody>\n{body}</tbody></table></div>\n"
+        "<p class=\"quiet\">Each row is a call, in the order in which the command makes them; #2 is the \
+         second call of its function. Each column is a way in which a call fails. Each cell shows how the \
+         command reacted. Click a cell for the details of that run. The <a href=\"#legend\">legend</a> \
+         explains the terms.</p>\n\
+         {filter}<div class=\"grid\"><table>\n\
+         <thead><tr><th scope=\"col\">Call</th>{head}</tr></thead>\n\
+         <tbody>\n\
+         {body}</tbody></table></div>\n"
     )
 }
 
@@ -56,7 +58,7 @@ pub(super) fn legend(report: &Report, runs: &[RunEntry]) -> String {
     let results: BTreeSet<_> = runs.iter().map(|entry| (entry.status, entry.run.result)).collect();
     let mut results = render_each(results, |(status, result)| {
         let remark = match status {
-            RunStatus::Known => " The file of known findings accepts it.",
+            RunStatus::Known => " The finding is listed in the file of known findings.",
             RunStatus::Unconfirmed => " No second run has confirmed it yet.",
             RunStatus::Dismissed => " The run belongs to no finding.",
             _ => "",
@@ -64,15 +66,18 @@ pub(super) fn legend(report: &Report, runs: &[RunEntry]) -> String {
         format!("<dt>{}</dt><dd>{}{remark}</dd>", chip(result, status), result_meaning(result, status))
     });
     if !report.left.is_empty() {
-        results += "<dt><span class=\"chip left\">not run</span></dt><dd>The exploration ended before this plan.</dd>";
+        results += "<dt><span class=\"chip left\">not run</span></dt><dd>The exploration ended before this \
+            plan could run.</dd>";
     }
 
     format!(
-        "<div class=\"pair\"><div class=\"card\"><h3>How a call fails</h3><dl class=\"legend\">{failures}</dl></div>\n\
+        "<div class=\"pair\"><div class=\"card\"><h3>How a call fails</h3><dl class=\"legend\">{failures}\
+         </dl></div>\n\
          <div class=\"card\"><h3>What the command does</h3><dl class=\"legend\">{results}\
-         <dt class=\"quiet\">empty cell</dt><dd>No plan has this failure for this call.</dd></dl></div></div>\n\
-         <p class=\"quiet\">The marks − and + in an output show every line that differs, \
-         also times and random numbers, which aren't findings.</p>\n"
+         <dt class=\"quiet\">empty cell</dt><dd>No plan injects this failure into this call.</dd></dl></div>\
+         </div>\n\
+         <p class=\"quiet\">In a run's output, − and + mark every line that differs. That includes times \
+         and random numbers, which aren't findings.</p>\n"
     )
 }
 

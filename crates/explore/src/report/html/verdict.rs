@@ -121,7 +121,9 @@ fn warning_headline(report: &Report, runs: &[RunEntry]) -> Option<String> {
     let unconfirmed = count_findings(report, RunStatus::Unconfirmed);
     if unconfirmed > 0 {
         let possible = pluralize(unconfirmed, "possible finding");
-        return Some(format!("{possible}: the exploration ended before it could confirm that."));
+        return Some(format!(
+            "{possible}: the exploration ended before it could repeat the runs for confirmation."
+        ));
     }
 
     let no_findings = no_findings_phrase(report);
@@ -148,7 +150,7 @@ fn success_headline(report: &Report, runs: &[RunEntry]) -> String {
     if known > 0 {
         format!(
             "{no_findings} in {all_runs} with an {service} failure, besides {}.",
-            pluralize(known, "known one")
+            pluralize(known, "known finding")
         )
     } else if count_runs(runs, RunStatus::Dismissed) > 0 {
         format!("{no_findings} in {all_runs} with an {service} failure.")

@@ -64,7 +64,7 @@ def take(folder: Path, system: System) -> dict[str, Path]:
     missing = [name for name, file in files.items() if not file.is_file()]
     if missing:
         raise SystemExit(
-            f"STRONGROOM_BIN_DIR is {folder}, and there is no {' and no '.join(missing)} in it: correct or unset the "
+            f"STRONGROOM_BIN_DIR is {folder}, and there is no {' and no '.join(missing)} in it: fix or unset the "
             "variable"
         )
     return files | {name: folder / name for name in (OPENSSL, KSP) if (folder / name).is_file()}

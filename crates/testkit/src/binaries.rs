@@ -51,8 +51,8 @@ pub fn bin_dir() -> PathBuf {
         parent_dirs(&executable).map(Path::to_path_buf).chain(env::split_paths(&search_path));
     candidates.find(|dir| dir.join(BINARY_NAME).is_file()).unwrap_or_else(|| {
         panic!(
-            "there is no `{BINARY_NAME}` near {} or in PATH; install Strongroom, or in its checkout run `cargo build \
-             --workspace` with the profile of this program",
+            "there is no `{BINARY_NAME}` near {} or in PATH; install Strongroom, or in its checkout run \
+             `cargo build --workspace` with the same Cargo profile as this program",
             executable.parent().unwrap_or(Path::new("/")).display()
         )
     })

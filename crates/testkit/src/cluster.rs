@@ -188,7 +188,7 @@ impl Cluster {
     #[track_caller]
     pub fn pin_of(&self, name: &str) -> &str {
         let user = self.up.crypto_users.iter().find(|user| user.username == name);
-        &user.unwrap_or_else(|| panic!("no crypto user {name} was made")).pin
+        &user.unwrap_or_else(|| panic!("no crypto user {name} was created")).pin
     }
 
     /// Returns the password of the officer `admin`.

@@ -140,7 +140,7 @@ impl Exploration {
 
         let baseline = self.run_once(&process, None, &mut setup, &mut test);
         if let Some(panic) = baseline.panic_message {
-            panic!("the test fails without a failure of the HSM, so none was tried: {panic}");
+            panic!("the test fails even without an HSM failure, so no failure was tried: {panic}");
         }
         let failures = match baseline.trial {
             Trial::Recorded(Ok(failures)) => failures,
@@ -265,7 +265,7 @@ pub(crate) fn report_test_name() {
     let trace = OpenOptions::new().append(true).create(true).open(&trace_path);
     if let Err(error) = trace.and_then(|mut trace| trace.write_all(line.as_bytes())) {
         panic!(
-            "the test's name can't be written to {}, which STRONGROOM_TRACE names: {error}",
+            "the test's name can't be written to the trace file {} (STRONGROOM_TRACE): {error}",
             trace_path.display()
         );
     }

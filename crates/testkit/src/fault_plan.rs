@@ -109,6 +109,10 @@ impl Cluster {
             .map(|fault| format!("the fault in line {} never fired: {}", fault.line, fault.text))
             .collect();
         lines.extend(listing.parse_member::<Vec<String>>("problems"));
-        assert!(unfired.is_empty(), "{}", lines.join("\n"));
+        assert!(
+            unfired.is_empty(),
+            "{}\nFor the usual causes, see docs/guides/troubleshooting.md#a-fault-doesnt-fire",
+            lines.join("\n")
+        );
     }
 }

@@ -89,7 +89,7 @@ impl Finished {
     /// Panics with the [report](Self::report) if the program succeeded.
     #[track_caller]
     pub fn expect_failure(self) -> Self {
-        assert!(!self.success(), "this should have failed: {}", self.report());
+        assert!(!self.success(), "the command should have failed: {}", self.report());
         self
     }
 
@@ -114,7 +114,7 @@ impl Finished {
     #[track_caller]
     fn deserialize<T: DeserializeOwned>(&self, value: Value) -> T {
         serde_json::from_value(value)
-            .unwrap_or_else(|error| panic!("not what was expected ({error}): {}", self.report()))
+            .unwrap_or_else(|error| panic!("unexpected output ({error}): {}", self.report()))
     }
 }
 
@@ -169,7 +169,11 @@ pub fn run_with(command: &mut Command, input: &[u8], limit: Duration) -> Finishe
         stdout: stdout.recv_timeout(OUTPUT_TIMEOUT).unwrap_or_default(),
         stderr: stderr.recv_timeout(OUTPUT_TIMEOUT).unwrap_or_default(),
     };
-    assert!(has_exited, "not done within {limit:?}, so it was killed: {}", finished.report());
+    assert!(
+        has_exited,
+        "the command didn't finish within {limit:?}, so it was killed: {}",
+        finished.report()
+    );
     finished
 }
 
@@ -219,7 +223,7 @@ impl Background {
     /// Panics if the process doesn't exit within `limit`.
     #[track_caller]
     pub fn wait(&mut self, limit: Duration) -> ExitStatus {
-        assert!(wait_for_exit(self.pid(), limit), "`{}` hasn't ended within {limit:?}", self.name);
+        assert!(wait_for_exit(self.pid(), limit), "`{}` didn't exit within {limit:?}", self.name);
         self.child.wait().expect("the end of a child")
     }
 

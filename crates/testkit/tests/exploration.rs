@@ -81,7 +81,7 @@ fn a_test_fails_if_no_fault_happens() {
 fn nothing_follows_a_first_run_that_fails_or_makes_no_call() {
     let message =
         panic_of(|| explore(|cluster, _| assert!(Careless::log_in(cluster).random() != CKR_OK, "so")));
-    assert_eq!(message, "the test fails without a failure of the HSM, so none was tried: so");
+    assert_eq!(message, "the test fails even without an HSM failure, so no failure was tried: so");
     let message = panic_of(|| explore(|_, failure| assert_eq!(failure, None)));
     assert!(
         message.starts_with("no failure was tried, because `strongroom trace plans` failed"),

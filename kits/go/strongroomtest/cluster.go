@@ -150,7 +150,7 @@ func (c *Cluster) logFailedCalls() {
 	}
 
 	if err != nil {
-		c.t.Logf("the cluster's failed calls are unknown: %v", err)
+		c.t.Logf("the cluster's failed calls can't be listed: %v", err)
 	} else if len(calls.Lines) > 0 {
 		c.t.Logf("the cluster's last failed calls:\n%s", strings.Join(calls.Lines, "\n"))
 	}

@@ -53,7 +53,7 @@ func findProgram() (string, error) {
 	var major, minor int
 	_, err = fmt.Sscanf(string(version), "strongroom %d.%d", &major, &minor)
 	if err != nil || major < oldestMajor || (major == oldestMajor && minor < oldestMinor) {
-		return "", fmt.Errorf("%s has the version %q; %s", program, bytes.TrimSpace(version), advice)
+		return "", fmt.Errorf("%s has version %q; %s", program, bytes.TrimSpace(version), advice)
 	}
 	return program, nil
 }

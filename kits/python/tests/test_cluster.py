@@ -108,7 +108,7 @@ for _ in range(3):
         with cluster.faults({"function": "C_Sign", "delay": ("1ms", "2ms")}):
             assert len(cluster.plan) == 1
         assert cluster.plan == []
-        with pytest.raises(StrongroomError, match="the fault plan: `function = \"C_Sing\"`: .*nearest is `C_Sign`"):
+        with pytest.raises(StrongroomError, match='the fault plan: `function = "C_Sing"`: .*did you mean `C_Sign`'):
             cluster.load_plan({"function": "C_Sing", "hang": "1s"})
         with pytest.raises(StrongroomError, match="line 2, column 8"):
             cluster.load_plan("[[fault]]\nhang = 1")
@@ -151,7 +151,7 @@ def test_a_cluster_ends_with_its_block() -> None:
         assert cluster.strongroom("user", "list")["users"]
     assert not home.exists()
     assert "created cluster default" in cluster.log
-    with pytest.raises(StrongroomError, match="the cluster doesn't run: use it inside"):
+    with pytest.raises(StrongroomError, match="the cluster isn't running: use it inside"):
         print(cluster.pin)
 
 

@@ -96,7 +96,7 @@ def test_nothing_follows_a_first_run_that_gives_no_plans(pytester: pytest.Pytest
     result.assert_outcomes(failed=3)
     result.stdout.fnmatch_lines(
         [
-            "This run had no failure of the HSM. None is tried until it passes.",
+            "This run had no HSM failure. No failure is tried until the test passes.",
             "*_ test_calls_nothing _*",
             "no failure was tried, because `strongroom trace plans` failed: *",
             "*_ test_unknown_failure _*",
@@ -110,7 +110,7 @@ def test_a_wrong_marker_is_refused_before_any_test_runs(pytester: pytest.Pyteste
         ("failure=['error']", "failure"): "there is no setting failure: did you mean failures?",
         ("calls='C_Sign'", "failure"): "calls='C_Sign' isn't valid: use a list of strings",
         ("thorough='yes'", "failure"): "thorough='yes' isn't valid: use True or False",
-        ("", ""): "the test has no cluster: add the fixture strongroom",
+        ("", ""): "the test has no cluster: add the strongroom fixture",
     }
     for number, (options, fixtures) in enumerate(wrong):
         text = f"import pytest\n@pytest.mark.strongroom_explore({options})\ndef test_it({fixtures}): pass"

@@ -276,7 +276,7 @@ def test_a_test_case_of_unittest_gets_a_cluster(pytester: pytest.Pytester) -> No
     )
     result = pytester.runpytest()
     result.assert_outcomes(passed=1, errors=1)
-    result.stdout.fnmatch_lines(["*test cases of unittest share one cluster with default settings*"])
+    result.stdout.fnmatch_lines(["*unittest test cases share one cluster with default settings*"])
 
 
 def test_a_fixture_of_any_scope_follows_the_cluster(pytester: pytest.Pytester) -> None:

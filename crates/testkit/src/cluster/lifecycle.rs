@@ -69,7 +69,7 @@ impl Cluster {
         let pid = Pid::from_raw(self.up.pid.cast_signed()).expect("the daemon's process id");
         kill_process(pid, Signal::KILL)
             .unwrap_or_else(|error| panic!("the daemon, process {}, can't be killed: {error}", self.up.pid));
-        assert!(wait_for_exit(self.up.pid, DOWN_TIMEOUT), "the killed daemon is still there");
+        assert!(wait_for_exit(self.up.pid, DOWN_TIMEOUT), "the killed daemon is still running");
     }
 
     /// Stops the daemon with `strongroom down`, and keeps the data directory.
@@ -84,7 +84,7 @@ impl Cluster {
         self.run_down().expect_success();
         assert!(
             wait_for_exit(self.up.pid, DOWN_TIMEOUT),
-            "`strongroom down` returned before the daemon ended"
+            "`strongroom down` returned before the daemon exited"
         );
     }
 

@@ -56,7 +56,7 @@ impl Recording {
 
         let recording = Self { child, lines };
         if let Err(error) = recording.next_response() {
-            panic!("the test can't be recorded, because {error}");
+            panic!("the test's trace can't be recorded, because {error}");
         }
         recording
     }
@@ -104,12 +104,13 @@ impl fmt::Display for RecordingError {
             Self::Response(error) => {
                 write!(
                     f,
-                    "{error}. It only records the calls that the test makes on its cluster before `clear_plan`"
+                    "{error}. The trace contains only the calls that the test makes on its cluster before \
+                     `clear_plan`"
                 )
             }
             Self::InvalidPlans(error) => write!(f, "{COMMAND} printed no plans: {error}"),
             Self::NoPlans { calls } => {
-                write!(f, "none fits the test's {calls} calls: change `failures` or `calls`")
+                write!(f, "none applies to the test's {calls} calls: change `failures` or `calls`")
             }
         }
     }
@@ -118,7 +119,7 @@ impl fmt::Display for RecordingError {
 impl fmt::Display for ResponseError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Missing => write!(f, "{COMMAND} gave no answer; its standard error may say why"),
+            Self::Missing => write!(f, "{COMMAND} didn't respond; see its standard error"),
             Self::NotJson { line } => write!(f, "{COMMAND} printed no JSON: {line}"),
             Self::Failed { message } => write!(f, "{COMMAND} failed: {message}"),
         }

@@ -140,7 +140,7 @@ class Cluster:
         self._unmet: list[str] = []
 
     def __repr__(self) -> str:
-        return f"<Cluster in {self.home}>" if self.running else "<Cluster that doesn't run>"
+        return f"<Cluster in {self.home}>" if self.running else "<Cluster that isn't running>"
 
     def __enter__(self) -> Cluster:
         return self.start()
@@ -420,7 +420,7 @@ class Cluster:
     @property
     def _data(self) -> dict[str, Any]:
         if self._run is None:
-            raise StrongroomError("the cluster doesn't run: use it inside `with Cluster() as cluster`")
+            raise StrongroomError("the cluster isn't running: use it inside `with Cluster() as cluster`")
         data: dict[str, Any] = self._run.started
         return data
 
@@ -516,7 +516,7 @@ class Cluster:
         if not self._data.get("aws_endpoint"):
             raise StrongroomError(
                 f"there is no cluster {name}, because the AWS APIs are off: "
-                'add options=["--aws"] to the marker strongroom, or to Cluster()'
+                'add options=["--aws"] to the strongroom marker, or to Cluster()'
             )
         if all(cluster["name"] != name for cluster in self.strongroom("status")["clusters"]):
             # Any fault of a node creates the cluster, and this one changes nothing else.

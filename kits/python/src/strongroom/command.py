@@ -47,9 +47,7 @@ def find() -> str:
         path = Path(named, NAME + PROGRAM_SUFFIX)
         if path.is_file():
             return str(path.absolute())
-        raise StrongroomError(
-            f"STRONGROOM_BIN_DIR is {named}, and there is no {NAME} in it: correct or unset the variable"
-        )
+        raise StrongroomError(f"STRONGROOM_BIN_DIR is {named}, and there is no {NAME} in it: fix or unset the variable")
     folders = [
         str(Path(sys.executable).parent),
         sysconfig.get_path("scripts"),
@@ -91,7 +89,7 @@ def run(arguments: Sequence[str], timeout: float = TIMEOUT, text: str = "") -> A
             timeout=timeout,
         )
     except subprocess.TimeoutExpired:
-        raise StrongroomError(f"`{shown}` took longer than {timeout:g} s, and was ended") from None
+        raise StrongroomError(f"`{shown}` took longer than {timeout:g} s, so it was stopped") from None
     return parse(shown, finished.stdout, finished.stderr, finished.returncode)
 
 
@@ -102,8 +100,8 @@ def parse(shown: str, stdout: bytes, stderr: bytes, exit_code: int | None) -> An
         failed, data = printed["error_code"] != 0, printed["data"]
     except (ValueError, KeyError, TypeError):
         output = (stdout + stderr).decode(errors="replace").strip()
-        ended = "" if exit_code is None else f" ended with exit code {exit_code}, and"
-        raise StrongroomError(f"`{shown}`{ended} printed no answer: {output or 'nothing'}") from None
+        ended = "" if exit_code is None else f" exited with code {exit_code}, and"
+        raise StrongroomError(f"`{shown}`{ended} printed no JSON response: {output or 'nothing'}") from None
     if failed:
         remedy = f"\n{printed['remedy']}" if "remedy" in printed else ""
         raise StrongroomError(f"`{shown}` failed: {data}{remedy}")

@@ -84,14 +84,14 @@ class Trial:
             recorded = self._recording.finish()
         except StrongroomError as error:
             raise StrongroomError(
-                f"no failure was tried, because {error}. It only records the calls that the test function makes "
-                "on its cluster before `clear_plan`"
+                f"no failure was tried, because {error}. The trace contains only the calls that the test function "
+                "makes on its cluster before `clear_plan`"
             ) from None
         plans = recorded["plans"]
         self.failures = [Failure(plan["name"], plan["failure"], plan["function"], plan["plan"]) for plan in plans]
         if not plans:
             raise StrongroomError(
-                f"no failure was tried, because none fits the test's {recorded['calls']} calls: "
+                f"no failure was tried, because none applies to the test's {recorded['calls']} calls: "
                 "change `failures` or `calls`"
             )
 

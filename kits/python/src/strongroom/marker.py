@@ -47,7 +47,7 @@ def read_exploration(marker: pytest.Mark) -> list[str]:
 
 def refusal(name: str, test: pytest.Item, why: str) -> BaseException:
     """Returns the exception that fails a test because of its marker."""
-    return pytest.fail.Exception(f"the marker {name} of {test.nodeid} is wrong: {why}", pytrace=False)
+    return pytest.fail.Exception(f"the {name} marker of {test.nodeid} is wrong: {why}", pytrace=False)
 
 
 def check_scope(scope: Any) -> Scope:

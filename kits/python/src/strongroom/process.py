@@ -77,7 +77,7 @@ class Process:
         deadline = time.monotonic() + START_TIMEOUT
         while not line.endswith(b"\n"):
             if not system.wait_readable(output, max(0.0, deadline - time.monotonic())):
-                raise StrongroomError(f"`{self._shown}` gave no answer within {START_TIMEOUT:g} s")
+                raise StrongroomError(f"`{self._shown}` didn't respond within {START_TIMEOUT:g} s")
             more = os.read(output, 65536)
             if not more:
                 break
@@ -123,7 +123,7 @@ class Run(Process):
             errors = self._stderr().decode(errors="replace").strip()
         if exit_code != 0:
             raise StrongroomError(
-                f"`{self._shown}` ended with exit code {exit_code}, so files of the cluster may remain in "
+                f"`{self._shown}` exited with code {exit_code}, so the cluster's files may remain in "
                 f"{self.started['home']}: {errors or 'it printed no reason'}"
             )
 

@@ -46,7 +46,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if marker is None:
         return
     if "strongroom" not in metafunc.fixturenames:
-        raise refusal(MARKER, metafunc.definition, "the test has no cluster: add the fixture strongroom")
+        raise refusal(MARKER, metafunc.definition, "the test has no cluster: add the strongroom fixture")
     try:
         read_exploration(marker)
     except TypeError as error:
@@ -57,7 +57,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 def failure(request: pytest.FixtureRequest, strongroom: Cluster) -> Failure | None:
     """How the HSM fails in this run of a test with the marker strongroom_explore. It's None in the first run."""
     if request.node.get_closest_marker(MARKER) is None:
-        pytest.fail(f"the fixture failure needs a marker: add @pytest.mark.{MARKER} to the test", pytrace=False)
+        pytest.fail(f"the failure fixture needs a marker: add @pytest.mark.{MARKER} to the test", pytrace=False)
     trial = request.node.stash.get(_TRIAL, None)
     return None if trial is None else trial.failure
 
@@ -70,7 +70,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         _, separator, name = item.nodeid.partition("::")
         announce(os.path.relpath(item.path, item.config.invocation_params.dir) + separator + name)
     if item.get_closest_marker(MARKER) and isinstance(item, pytest.Function) and not hasattr(item, "callspec"):
-        raise refusal(MARKER, item, "test cases of unittest share one cluster; use a function")
+        raise refusal(MARKER, item, "unittest test cases share one cluster; use a function")
 
 
 def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> bool | None:
@@ -144,7 +144,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
         return report
     if trial.failure is None:
         if report.failed and report.when != "teardown":
-            _explain(report, "Strongroom", "This run had no failure of the HSM. None is tried until it passes.")
+            _explain(report, "Strongroom", "This run had no HSM failure. No failure is tried until the test passes.")
         return report
     name = trial.failure.name
     path, line, title = report.location

@@ -22,6 +22,9 @@ _FAIL_ON_UNFIRED = "strongroom_fail_on_unfired"
 #: The title of a report's section with the faults that never fired.
 _MISSED = "Strongroom's faults that never fired"
 
+#: The section of the manual that explains why a fault doesn't fire.
+_UNFIRED_GUIDE = "docs/guides/troubleshooting.md#a-fault-doesnt-fire"
+
 _REPORTER = pytest.StashKey[Reporter]()
 
 #: Whether a test has passed so far.
@@ -29,7 +32,7 @@ _HAS_PASSED = pytest.StashKey[bool]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addini(_SCOPE, f"scope of the fixture strongroom: {', '.join(SCOPES)}", default="function")
+    parser.addini(_SCOPE, f"scope of the strongroom fixture: {', '.join(SCOPES)}", default="function")
     parser.addini(_FAIL_ON_UNFIRED, "fail a test if a fault of its plan never fired", type="bool", default=False)
 
 
@@ -37,7 +40,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
         "strongroom(scope, seed, nodes, profile, users, name, token_label, client, options, fail_on_unfired): "
-        "choose the cluster of the fixture strongroom",
+        "configure the strongroom fixture's cluster",
     )
     config.pluginmanager.register(pytest_exploration)
     reporter = config.stash[_REPORTER] = Reporter()
@@ -54,7 +57,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "strongroom" not in metafunc.fixturenames:
         return
     if not hasattr(pytest, "HIDDEN_PARAM"):
-        message = f"the fixture strongroom needs pytest 8.4 or later, and this is {pytest.__version__}: upgrade pytest"
+        message = f"the strongroom fixture needs pytest 8.4 or later, and this is {pytest.__version__}: upgrade pytest"
         raise pytest.fail.Exception(message, pytrace=False)
     wanted = _default(metafunc.config, metafunc.config.getini(_SCOPE))
     marker = metafunc.definition.get_closest_marker("strongroom")
@@ -73,7 +76,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     """Refuses a marker that `pytest_generate_tests` hasn't read, because pytest doesn't call that for a TestCase."""
     wanted = isinstance(item, pytest.Function) and "strongroom" in item.fixturenames
     if wanted and not hasattr(item, "callspec") and item.get_closest_marker("strongroom") is not None:
-        why = "test cases of unittest share one cluster with default settings; use a function"
+        why = "unittest test cases share one cluster with default settings; use a function"
         raise refusal("strongroom", item, why)
 
 
@@ -120,7 +123,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     ]
     if lines:
         terminalreporter.section(_MISSED, yellow=True)
-        terminalreporter.line("\n".join(lines))
+        terminalreporter.line("\n".join([*lines, f"For the usual causes, see {_UNFIRED_GUIDE}"]))
 
 
 def _default(config: pytest.Config, scope: Scope) -> Wanted:
@@ -134,5 +137,6 @@ def _fail_on_unfired(item: pytest.Item, report: pytest.TestReport, reporter: Rep
     unmet = reporter.take_unmet()
     if has_passed and unmet:
         report.outcome = "failed"
-        report.longrepr = "\n".join(["fail_on_unfired is set, and the test may have tested nothing:", *unmet])
+        heading = f"fail_on_unfired is set, and the test may have tested nothing ({_UNFIRED_GUIDE}):"
+        report.longrepr = "\n".join([heading, *unmet])
     item.stash[_HAS_PASSED] = has_passed and not unmet

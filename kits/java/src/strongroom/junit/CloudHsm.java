@@ -61,7 +61,7 @@ final class CloudHsm {
             return type;
         } catch (ClassNotFoundException error) {
             throw new StrongroomException(
-                    "the provider cloudhsm needs strongroom-jce-VERSION.jar; add it to the class path of the tests");
+                    "the cloudhsm provider needs strongroom-jce-VERSION.jar; add it to the class path of the tests");
         }
     }
 
@@ -134,7 +134,7 @@ final class CloudHsm {
             return (AuthProvider) type.getConstructor().newInstance();
         } catch (ReflectiveOperationException | LinkageError error) {
             Throwable cause = error instanceof InvocationTargetException ? error.getCause() : error;
-            throw new StrongroomException("the provider cloudhsm can't use the cluster: " + Token.reason(cause), cause);
+            throw new StrongroomException("the cloudhsm provider can't use the cluster: " + Token.reason(cause), cause);
         }
     }
 }

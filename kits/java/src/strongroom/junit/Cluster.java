@@ -168,7 +168,7 @@ public final class Cluster extends Nodes implements AutoCloseable {
     public String pinOf(String user) {
         String pin = users().get(user);
         if (pin == null) {
-            throw new StrongroomException("no crypto user " + user + " was made, only " + users().keySet());
+            throw new StrongroomException("no crypto user " + user + " was created, only " + users().keySet());
         }
         return pin;
     }
@@ -305,7 +305,7 @@ public final class Cluster extends Nodes implements AutoCloseable {
             if (!process.waitFor(END_SECONDS, TimeUnit.SECONDS)) {
                 process.destroyForcibly();
                 throw new StrongroomException(
-                        "the cluster in " + home() + " hasn't ended within " + END_SECONDS + " s, so it was killed");
+                        "the cluster in " + home() + " didn't stop within " + END_SECONDS + " s, so it was killed");
             }
         } catch (InterruptedException error) {
             // It ends by itself, because its input has ended.

@@ -151,7 +151,7 @@ public final class ClusterBuilder {
     /** Starts the cluster without leading applications to it. */
     Cluster startUnselected() {
         if (!isCloudHsm && !implicitLogin) {
-            throw new StrongroomException("only the provider cloudhsm has an implicit login to turn off; set provider");
+            throw new StrongroomException("only the cloudhsm provider has an implicit login to turn off; set provider");
         }
         return new Cluster(List.copyOf(options), List.copyOf(providerOptions), isCloudHsm, implicitLogin);
     }

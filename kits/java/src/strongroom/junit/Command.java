@@ -110,7 +110,7 @@ final class Command {
         } catch (TimeoutException error) {
             process.destroyForcibly();
             throw new StrongroomException(
-                    "`" + describe(command) + "` hasn't answered within " + LIMIT.toSeconds() + " s, so it was killed",
+                    "`" + describe(command) + "` didn't respond within " + LIMIT.toSeconds() + " s, so it was killed",
                     error);
         } catch (ExecutionException error) {
             process.destroyForcibly();

@@ -59,7 +59,7 @@ final class Exploration implements TestTemplateInvocationContextProvider {
             Files.writeString(Path.of(file), line, StandardOpenOption.CREATE, StandardOpenOption.APPEND);
         } catch (IOException error) {
             throw new StrongroomException(
-                    "the test's name can't be written to the file that STRONGROOM_TRACE names: " + error, error);
+                    "the test's name can't be written to the trace file (STRONGROOM_TRACE): " + error, error);
         }
     }
 

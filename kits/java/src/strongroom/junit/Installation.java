@@ -62,7 +62,7 @@ final class Installation {
                 return;
             }
         }
-        throw unusable(program + " has the version \"" + printed + "\", but this kit needs at least "
+        throw unusable(program + " has version \"" + printed + "\", but the JUnit extension needs at least "
                 + OLDEST[0] + "." + OLDEST[1]);
     }
 

@@ -73,8 +73,8 @@ final class OwnPlans {
     /** Throws an {@link AssertionError} if there are reasons. */
     static void failFor(List<String> reasons) {
         if (!reasons.isEmpty()) {
-            throw new AssertionError(
-                    "failOnUnfired is set, and the test may have tested nothing:\n" + String.join("\n", reasons));
+            throw new AssertionError("failOnUnfired is set, and the test may have tested nothing"
+                    + " (docs/guides/troubleshooting.md#a-fault-doesnt-fire):\n" + String.join("\n", reasons));
         }
     }
 

@@ -33,13 +33,13 @@ final class Recording {
             recorded = Command.nextData(output, errors, process, command);
         } catch (StrongroomException error) {
             throw new StrongroomException("no failure was tried, because " + error.getMessage()
-                    + ". It only records the calls that the test method makes before clearPlan,"
+                    + ". The trace contains only the calls that the test method makes before clearPlan,"
                     + " on the cluster of its parameters");
         }
         List<?> plans = (List<?>) recorded.get("plans");
         if (plans.isEmpty()) {
-            throw new StrongroomException("no failure was tried, because none fits the test's " + recorded.get("calls")
-                    + " calls; change failures or calls");
+            throw new StrongroomException("no failure was tried, because none applies to the test's "
+                    + recorded.get("calls") + " calls; change failures or calls");
         }
         return plans.stream().map(Failure::new).collect(Collectors.toList());
     }

@@ -125,7 +125,7 @@ final class Token {
         Provider unconfigured = Security.getProvider("SunPKCS11");
         if (unconfigured == null) {
             throw new StrongroomException(
-                    "this Java runtime has no provider SunPKCS11; use one with the module jdk.crypto.cryptoki");
+                    "this Java runtime has no SunPKCS11 provider; use a runtime with the module jdk.crypto.cryptoki");
         }
         try {
             // The configuration itself, in place of a file's name, follows two hyphens.

@@ -125,7 +125,7 @@ final class Trial implements TestTemplateInvocationContext, ParameterResolver, I
 
     private String explain(Throwable thrown) {
         if (failure == null) {
-            return "the test fails without a failure of the HSM, so none was tried: " + thrown;
+            return "the test fails even without an HSM failure, so no failure was tried: " + thrown;
         }
         String remark = hasHappened ? "" : ", whose fault didn't fire";
         return "the test fails with " + failure + remark + ": " + thrown + "\n\n" + failure.plan().strip() + "\n";

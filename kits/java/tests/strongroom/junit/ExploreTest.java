@@ -82,7 +82,7 @@ class ExploreTest {
     @Test
     void nothingFollowsAFirstRunThatFailsOrMakesNoCall() throws Exception {
         Map<String, String> expected = Map.of(
-                "fails", "the test fails without a failure of the HSM, so none was tried",
+                "fails", "the test fails even without an HSM failure, so no failure was tried",
                 "callsNothing", "no failure was tried, because `strongroom trace plans");
         for (String method : expected.keySet()) {
             Map<String, TestExecutionResult> runs = run(Useless.class, method);

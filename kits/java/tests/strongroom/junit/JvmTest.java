@@ -113,7 +113,8 @@ class JvmTest {
 
         ProcessBuilder command = java("-DSTRONGROOM_BIN_DIR=" + folder, Holds.class.getName());
         String printed = Command.text(command.start().getInputStream());
-        assertTrue(printed.contains("0.5.0\", but this kit needs at least 0.6; install Strongroom"), printed);
+        assertTrue(
+                printed.contains("0.5.0\", but the JUnit extension needs at least 0.6; install Strongroom"), printed);
     }
 
     /** The sample, as it's used without tests. */

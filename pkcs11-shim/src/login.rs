@@ -142,7 +142,7 @@ fn log_in_as(
 /// credentials must be those of the user who is logged in.
 fn authenticate_for_operation(session: &Session, name: Option<UserName>, password: Blob) -> Result<()> {
     let Some(key) = lock(&session.operations).key_needing_login() else {
-        let message = "no active operation needs an authentication of its own";
+        let message = "no active operation needs a context-specific login";
         return Err(Error::new(ReturnCode::OPERATION_NOT_INITIALIZED, message));
     };
 
@@ -235,7 +235,7 @@ pub(crate) fn init_pin(session: &Session, pin: InBytes<'_>) -> Result<()> {
     if session.slot().role() != Some(Role::Admin) {
         return Err(Error::new(
             ReturnCode::USER_NOT_LOGGED_IN,
-            "log in as officer to set a user's first PIN",
+            "log in as an officer to set a user's first PIN",
         ));
     }
 
@@ -318,7 +318,7 @@ impl<'a> Pin<'a> {
 
     fn within_limit(pin: &'a [u8], too_long_code: ReturnCode) -> Result<Self> {
         if pin.len() > MAX_PIN_LEN {
-            return Err(Error::new(too_long_code, format!("a PIN has at most {MAX_PIN_LEN} bytes")));
+            return Err(Error::new(too_long_code, format!("a PIN can have at most {MAX_PIN_LEN} bytes")));
         }
         Ok(Self(pin))
     }

@@ -40,8 +40,8 @@ impl LossCause {
     /// Returns the error for a call on a session that was closed for this cause.
     pub(crate) fn error(self, code: ReturnCode) -> Error {
         let message = match self {
-            Self::Removal => "the session ended when the token was removed from its slot (fault plan)",
-            Self::Restart => "the session ended when the HSM restarted (fault plan)",
+            Self::Removal => "the session was closed when the token was removed from its slot (fault plan)",
+            Self::Restart => "the session was closed when the HSM restarted (fault plan)",
             Self::Idle => IDLE_SESSION_ENDED,
         };
         Error::new(code, message)

@@ -107,6 +107,6 @@ pub(crate) fn own_cluster_exception(error: Error) -> Exception {
     if is_unreachable(&error) {
         errors::dependency_timeout("KMS's own HSMs don't respond. Retry the request.")
     } else {
-        errors::internal(format!("KMS's own cluster refused: {error}."))
+        errors::internal(format!("KMS's own cluster rejected the request: {error}."))
     }
 }

@@ -34,7 +34,7 @@ impl PrivateCa {
 
         let Some(key) = &ca.record().key else {
             return Err(errors::request_failed(format!(
-                "The CA has no key, because clusters don't have {}: create one with another KeyAlgorithm.",
+                "The CA has no key, because clusters don't support {}: create one with another KeyAlgorithm.",
                 ca.record().configuration.key_algorithm
             )));
         };

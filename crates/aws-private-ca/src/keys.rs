@@ -148,6 +148,6 @@ fn cluster_exception(arn: &AuthorityArn, error: &Error) -> Exception {
              removed, restore a backup of it."
         ))
     } else {
-        errors::internal(format!("The cluster {CA_CLUSTER} refused: {error}."))
+        errors::internal(format!("The cluster {CA_CLUSTER} rejected the request: {error}."))
     }
 }

@@ -40,7 +40,9 @@ impl Paging {
         let authority_arn = &call.input["CertificateAuthorityArn"];
         let list = List(format!("{member} {} {} {authority_arn}", call.caller.account, call.caller.region));
         let after = self.next_token.as_deref().map(|token| list.key(token)).transpose().map_err(|_| {
-            errors::invalid_next_token("NextToken belongs to another request: use that of the previous page.")
+            errors::invalid_next_token(
+                "NextToken belongs to another request: use the NextToken from the previous page.",
+            )
         })?;
 
         let remaining = items.into_iter().filter(|(key, _)| after.as_ref().is_none_or(|after| key > after));

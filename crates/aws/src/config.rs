@@ -58,8 +58,8 @@ pub enum ConfigError {
     CredentialsRequired(SocketAddr),
     /// HTTPS is on, and this entry of `host_names` can't appear in a certificate.
     #[error(
-        "host_names in the section [aws] has {0:?}, which the certificate for HTTPS can't name: write only a \
-         host name in ASCII or an IP address, such as kms.example or 10.0.1.5"
+        "host_names in the section [aws] lists {0:?}, which isn't a valid name for the HTTPS certificate: \
+         write only a host name in ASCII or an IP address, such as kms.example or 10.0.1.5"
     )]
     InvalidHostName(String),
     /// Two credentials have this access key.

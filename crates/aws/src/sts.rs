@@ -37,8 +37,8 @@ impl Service for Sts {
 
     fn unknown(&self, name: &str) -> Exception {
         Exception::unknown_operation(format!(
-            "There is no operation {}. The daemon has only {} of STS, and the APIs of KMS and CloudHSM, and \
-             that of Private CA. {}",
+            "There is no operation {}. The daemon serves only the STS operation {}, and the KMS, CloudHSM \
+             and Private CA APIs. {}",
             quoted(name),
             GET_CALLER_IDENTITY.name,
             other_emulator_hint("AWS_ENDPOINT_URL_STS")

@@ -86,13 +86,14 @@ enum DaemonError {
     Privileged,
     #[error("{} can't be run: {error}; {}", command.display(), spawn_hint(error))]
     Spawn { command: PathBuf, error: io::Error },
-    #[error("{} ends without serving it: run `strongroom softhsm on` again", .0.display())]
+    #[error("{} exited without serving the token: run `strongroom softhsm on` again", .0.display())]
     ExitsEarly(PathBuf),
     #[error("another program keeps changing it: try again when that program has finished")]
     TokenKeepsChanging,
-    #[error("the socket in {} belongs to the user with id {user}, who hasn't shown access to the token: remove that directory", home.display())]
+    #[error("the socket in {} belongs to the user with id {user}, who hasn't proven that they can access \
+        the token: remove that directory", home.display())]
     UntrustedUser { home: PathBuf, user: u32 },
-    #[error("its daemon doesn't answer: end it with `{}`", CommandTarget::of_home(.0).command("down"))]
+    #[error("its daemon doesn't respond: stop it with `{}`", CommandTarget::of_home(.0).command("down"))]
     Unresponsive(PathBuf),
     /// The daemon failed to start, and reported this line.
     #[error("{0}")]
@@ -419,6 +420,9 @@ fn socket_path(home: &Path, file_name: impl AsRef<OsStr>) -> PathBuf {
 fn spawn_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::NotFound => "install Strongroom there, or run `strongroom softhsm on` again",
-        _ => "this user must be allowed to run it, and a sandbox that forbids exec needs `strongroom up`",
+        _ => {
+            "this user must be allowed to run it; in a sandbox that forbids exec, use `strongroom up` \
+             instead"
+        }
     }
 }

@@ -324,7 +324,11 @@ fn an_answer_to_another_request_is_an_error() {
     wait_until("the connections are closed", TIMEOUT, || node.open() == 0);
     let error = client.call(Route::Any, 0, &generate()).unwrap_err();
     assert_eq!(error.code, ReturnCode::DEVICE_ERROR);
-    assert!(error.message.contains("answered request 0 of the connection instead of 1"), "{}", error.message);
+    assert!(
+        error.message.contains("responded to request 0 on this connection instead of request 1"),
+        "{}",
+        error.message
+    );
 }
 
 #[test]

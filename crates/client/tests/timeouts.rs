@@ -147,7 +147,7 @@ fn a_node_that_does_not_accept_connections_does_not_block_a_request() {
     let begun = Instant::now();
     let error = Client::new(impatient(&[&path])).probe().unwrap_err();
     assert_eq!(error.code, ReturnCode::TOKEN_NOT_PRESENT);
-    assert!(error.message.contains("doesn't answer"), "{}", error.message);
+    assert!(error.message.contains("doesn't respond"), "{}", error.message);
     assert!(begun.elapsed() >= LIMIT && begun.elapsed() < 4 * LIMIT, "{:?}", begun.elapsed());
 }
 
@@ -170,7 +170,7 @@ fn a_node_that_does_not_read_does_not_block_a_long_request() {
     let begun = Instant::now();
     let error = client.call(Route::Any, 0, &sign(&vec![7; 15 << 20])).unwrap_err();
     assert_eq!(error.code, ReturnCode::DEVICE_ERROR);
-    assert!(error.message.contains("doesn't read requests"), "{}", error.message);
+    assert!(error.message.contains("isn't reading requests"), "{}", error.message);
     assert!(begun.elapsed() >= LIMIT && begun.elapsed() < 4 * LIMIT, "{:?}", begun.elapsed());
     drop(welcoming.join().unwrap());
 }

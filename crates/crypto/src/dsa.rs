@@ -52,7 +52,7 @@ impl DsaPrivate {
         if value.bits() == 0 || group.order.as_ref().is_none_or(|order| value >= *order) {
             return Err(Error::new(
                 ReturnCode::ATTRIBUTE_VALUE_INVALID,
-                "a private value of DSA must be more than 0 and less than the subprime",
+                "a DSA private value must be more than 0 and less than the subprime",
             ));
         }
         Self::new(group, value)
@@ -87,7 +87,7 @@ impl DsaPublic {
         if !group.is_valid_public_value(&value)? {
             return Err(Error::new(
                 ReturnCode::ATTRIBUTE_VALUE_INVALID,
-                "a public value of DSA must be from 2 to p - 2, and in the subgroup",
+                "a DSA public value must be from 2 to p - 2, and in the subgroup",
             ));
         }
         Self::new(group, value, None)

@@ -51,7 +51,7 @@ fn check_time_and_count(fault: &Fault) -> Result<(), Conflict> {
     if fault.is_rate_limit() && (fault.when.has_counting_condition() || fault.delay.is_some()) {
         return conflict(
             "rate",
-            "`rate` counts the calls itself: leave out `nth`, `every`, `probability`, `times` and `delay`",
+            "`rate` counts the calls itself: remove `nth`, `every`, `probability`, `times` and `delay`",
         );
     }
     Ok(())
@@ -63,9 +63,10 @@ fn check_functions(fault: &Fault) -> Result<(), Conflict> {
 
     let allowed: Vec<_> = names::pkcs11_functions(filter).collect();
     match fault.when.functions.iter().find(|function| !allowed.contains(function)) {
-        Some(function) => {
-            conflict("function", format!("this can't happen to {function}, only to {}", allowed.join(", ")))
-        }
+        Some(function) => conflict(
+            "function",
+            format!("this fault can't apply to {function}, only to {}", allowed.join(", ")),
+        ),
         None => Ok(()),
     }
 }
@@ -87,8 +88,8 @@ fn check_call_properties(fault: &Fault) -> Result<(), Conflict> {
         if is_required && !when.functions.iter().any(|function| property.is_known_for(function)) {
             let property = property.name();
             let message = format!(
-                "a call of {function} has no {property} that a plan knows: leave `{member}` out, or name \
-                 another function"
+                "calls of {function} have no {property} that a plan can refer to: remove `{member}`, or \
+                 choose another function"
             );
             return conflict(member, message);
         }
@@ -101,7 +102,7 @@ fn check_call_properties(fault: &Fault) -> Result<(), Conflict> {
 fn check_event(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
     let is_event = fault.event().is_some();
     if !is_event && table.contains_key(DURATION) {
-        return conflict(DURATION, "only an event can last: for other faults, use `until`");
+        return conflict(DURATION, "`for` applies only to events: for other faults, use `until`");
     }
 
     if is_event && fault.delay.is_some() {
@@ -111,7 +112,7 @@ fn check_event(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
     if fault.is_timed_event() && fault.when.until.is_some() {
         return conflict(
             "until",
-            "an event without a condition fires once, at `from`: use `for` for its length",
+            "an event without a condition fires once, at `from`: set its duration with `for`",
         );
     }
     Ok(())
@@ -133,7 +134,10 @@ fn check_answer(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
 
     if let Some(function) = fault.when.functions.iter().find(|function| !answer.suits_function(function)) {
         let suitable = names::functions_with_answer(answer).join(", ");
-        return conflict("function", format!("{function} can't answer with \"{name}\", only {suitable}"));
+        return conflict(
+            "function",
+            format!("{function} can't respond with \"{name}\", only {suitable} can"),
+        );
     }
 
     if let Some(mechanism) = fault.when.mechanisms.iter().find(|kind| !answer.suits_mechanism(Some(**kind))) {
@@ -146,7 +150,7 @@ fn check_answer(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
     if answer == UnusualAnswer::OtherSlot
         && let Some(member) = counting_members.into_iter().find(|member| table.contains_key(*member))
     {
-        return conflict(member, format!("\"{name}\" applies to every list of slots: leave `{member}` out"));
+        return conflict(member, format!("\"{name}\" applies to every list of slots: remove `{member}`"));
     }
     Ok(())
 }
@@ -166,14 +170,14 @@ fn check_aws_members(fault: &Fault) -> Result<(), Conflict> {
     if let Some(Action::Throw(exception)) = fault.action
         && hits_pkcs11
     {
-        let hint = "name only such calls in `function`, as in \"kms:Encrypt\" or \"kms:*\"";
+        let hint = "list only AWS calls in `function`, as in \"kms:Encrypt\" or \"kms:*\"";
         return conflict("return", format!("only AWS calls can fail with {}: {hint}", exception.name));
     }
 
     let can_throw = matches!(fault.action, Some(Action::Throw(_) | Action::Rate(_) | Action::Forget(_)));
     if fault.exception_message.is_some() && (hits_pkcs11 || !can_throw) {
         let message =
-            "only AWS exceptions have a message: name AWS calls in `function`, and an exception in `return`";
+            "only AWS exceptions have a message: list AWS calls in `function`, and an exception in `return`";
         return conflict(MESSAGE, message);
     }
     Ok(())
@@ -186,14 +190,14 @@ fn check_pkcs11_members(fault: &Fault, table: &DeTable<'_>) -> Result<(), Confli
     if let Some(member) = PKCS11_CONDITIONS.into_iter().find(|member| table.contains_key(*member)) {
         let property = if member == "idle" { "session" } else { member };
         let message =
-            format!("a call of {function} has no {property} that a plan knows: leave `{member}` out");
+            format!("calls of {function} have no {property} that a plan can refer to: remove `{member}`");
         return conflict(member, message);
     }
 
     match fault.action {
         Some(Action::Return(_)) => {
             let message =
-                format!("{function} has no return code: name an exception, such as ThrottlingException");
+                format!("{function} has no return code: specify an exception, such as ThrottlingException");
             conflict("return", message)
         }
         Some(Action::Forget(forgotten)) if forgotten != Forgotten::Key => {
@@ -210,14 +214,11 @@ fn check_onwards(fault: &Fault) -> Result<(), Conflict> {
     }
 
     if fault.event().is_some() {
-        return conflict(
-            ONWARDS,
-            "an event without `for` lasts until the plan is cleared: leave `onwards` out",
-        );
+        return conflict(ONWARDS, "an event without `for` lasts until the plan is cleared: remove `onwards`");
     }
     if !can_hit_any_call(fault) {
         let message =
-            "`onwards` needs something that can happen to every call: `return`, `delay`, `hang` or `drop`";
+            "`onwards` needs an action that can apply to every call: `return`, `delay`, `hang` or `drop`";
         return conflict(ONWARDS, message);
     }
 
@@ -226,7 +227,7 @@ fn check_onwards(fault: &Fault) -> Result<(), Conflict> {
         [("times", when.times.is_some()), ("until", when.until.is_some()), ("every", when.every.is_some())];
     if let Some((member, _)) = limits.into_iter().find(|(_, is_set)| *is_set) {
         let message = format!(
-            "with `onwards` the fault hits all later calls, until the plan is cleared: leave `{member}` out"
+            "with `onwards` the fault hits all later calls, until the plan is cleared: remove `{member}`"
         );
         return conflict(member, message);
     }
@@ -234,7 +235,7 @@ fn check_onwards(fault: &Fault) -> Result<(), Conflict> {
     if when.nth.len() > 1 {
         return conflict(
             "nth",
-            "with `onwards` the fault hits all later calls: name only the first in `nth`",
+            "with `onwards` the fault hits all later calls: specify only the first call in `nth`",
         );
     }
     Ok(())

@@ -80,8 +80,8 @@ impl Fault {
             }
             Event::FullDisk if !resources.uses_disk => {
                 let message = format!(
-                    "cluster {cluster} has its changes in etcd, not on the disk of this daemon: leave the \
-                     fault out"
+                    "cluster {cluster} stores its changes in etcd, not on this daemon's disk: remove the \
+                     fault"
                 );
                 Err(self.error("full", message))
             }

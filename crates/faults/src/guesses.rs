@@ -25,7 +25,7 @@ const GUESSES: [(&str, &str); 24] = [
     ("label alias object arn", "`key`, as in key = \"tls\""),
     ("username login", "`user`, as in user = \"app\""),
     ("hsm server host instance", "`node`, as in node = 1"),
-    ("pid client worker", "`process`, as in process = 2 for the second one that makes a call"),
+    ("pid client worker", "`process`, as in process = 2 for the second process that makes a call"),
     ("index number at", "`nth`, as in nth = 3"),
     ("after skip", "`nth` with `onwards = true` to begin at a call, or `from` to begin at a time"),
     ("start begin since", "`from`, as in from = \"5s\""),
@@ -38,7 +38,7 @@ const GUESSES: [(&str, &str); 24] = [
     ),
     (
         "duration length lasts time ttl seconds",
-        "`for` with an event, `until` with another fault, or `delay` or `hang` for the time of a call",
+        "`for` with an event, `until` with another fault, or `delay` or `hang` to make a call take longer",
     ),
     ("throttle ratelimit rps qps tps", "`rate`, as in rate = 100 for calls per second"),
     ("crash kill down restart", "`stop`, as in stop = 1 for node 1"),
@@ -53,7 +53,10 @@ const GUESSES: [(&str, &str); 24] = [
         "func fn call calls method operation op api name target",
         "`function`, as in function = \"C_Sign\" or \"kms:Sign\"",
     ),
-    ("action type kind effect", "the action as the member, as in return = \"CKR_DEVICE_ERROR\""),
+    (
+        "action type kind effect",
+        "the action itself as the member's name, as in return = \"CKR_DEVICE_ERROR\"",
+    ),
 ];
 
 /// Returns the error message for the member `name`, which isn't among the `known` members of its table.
@@ -99,7 +102,7 @@ fn find_hint(name: &str, known: &[&str]) -> Option<String> {
 /// first, so that they take precedence over guesses.
 fn candidates<'a>(known: &[&'a str]) -> Vec<(&'a str, String)> {
     let mut candidates: Vec<_> =
-        known.iter().map(|member| (*member, format!("the nearest is `{member}`"))).collect();
+        known.iter().map(|member| (*member, format!("did you mean `{member}`?"))).collect();
 
     // `GUESSES` lists wrong names that users may try in a `[[fault]]` table. That is the only table with a
     // member `function`.
@@ -165,6 +168,6 @@ mod tests {
 
         assert!(message("[[fault]]\ncomment = 1").contains("use one of `function`, `mechanism`"));
         assert!(message("[[fault]]\ndelay = { max = '1s' }").ends_with("use one of `median`, `p99`"));
-        assert!(message("[[faults]]\nhang = '1s'").ends_with("the nearest is `fault`"));
+        assert!(message("[[faults]]\nhang = '1s'").ends_with("did you mean `fault`?"));
     }
 }

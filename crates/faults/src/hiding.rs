@@ -100,13 +100,13 @@ impl Plan {
         let alternative = if can_move_delay {
             format!("move `delay` into {}", self.fault_name(later))
         } else if !is_fully_hidden {
-            format!("name only other functions in {}", self.fault_name(later))
+            format!("list only other functions in {}", self.fault_name(later))
         } else if later.action.is_none() && earlier.can_take_delay() {
             format!("move `delay` into {}", self.fault_name(earlier))
         } else {
             "choose different calls for them, for example with `nth` or `times`".to_owned()
         };
-        format!("swapping them would hide the other one, so {alternative}")
+        format!("swapping them would hide the other fault, so {alternative}")
     }
 
     /// Returns the phrase that identifies a fault in a warning. The line is enough, unless several faults of

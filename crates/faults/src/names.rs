@@ -54,7 +54,7 @@ impl fmt::Display for NameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unknown { kind, name, suggestion: Some(suggestion) } => {
-                write!(f, "there is no {kind} {name:?}; the nearest is `{suggestion}`")
+                write!(f, "there is no {kind} {name:?}; did you mean `{suggestion}`?")
             }
             Self::Unknown { kind, name, suggestion: None } => write!(f, "there is no {kind} {name:?}"),
             Self::LocalFunction(name) => {
@@ -62,11 +62,12 @@ impl fmt::Display for NameError {
                     fallible_functions().filter(|function| is_module_function(function)).collect();
                 write!(
                     f,
-                    "{name} can't be failed by a plan: it has neither a slot nor a session, and isn't one of {}",
+                    "a plan can't make {name} fail: it takes neither a slot nor a session, and isn't one of \
+                     {}",
                     allowed.join(", ")
                 )
             }
-            Self::SuccessCode => f.write_str("CKR_OK isn't an error: leave the fault out"),
+            Self::SuccessCode => f.write_str("CKR_OK isn't an error: remove the fault"),
         }
     }
 }

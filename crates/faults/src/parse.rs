@@ -46,7 +46,7 @@ impl Plan {
     /// Returns the first error in the plan, with its line and column.
     pub fn parse(bytes: &[u8]) -> Result<Self, InvalidPlan> {
         if bytes.len() > MAX_PLAN {
-            let message = format!("the plan has {} bytes; {MAX_PLAN} are allowed", bytes.len());
+            let message = format!("the plan has {} bytes; the limit is {MAX_PLAN}", bytes.len());
             return Err(error_at_start(message));
         }
 
@@ -93,7 +93,7 @@ fn parse_faults<'t>(source: &Source<'t>, value: Value<'_, 't>) -> Result<Vec<Fau
         return Err(source.error(&value.span(), "write [[fault]] with two brackets on each side"));
     };
     if entries.len() > MAX_FAULTS {
-        let message = format!("the plan has {} faults; {MAX_FAULTS} are allowed", entries.len());
+        let message = format!("the plan has {} faults; the limit is {MAX_FAULTS}", entries.len());
         return Err(source.error(&value.span(), message));
     }
 
@@ -102,7 +102,7 @@ fn parse_faults<'t>(source: &Source<'t>, value: Value<'_, 't>) -> Result<Vec<Fau
 
 fn parse_fault<'t>(source: &Source<'t>, entry: Value<'_, 't>, number: usize) -> Result<Fault, InvalidPlan> {
     let DeValue::Table(table) = entry.get_ref() else {
-        return Err(source.error(&entry.span(), "a fault is a table"));
+        return Err(source.error(&entry.span(), "a fault must be a table"));
     };
     source.check_members(table, &fault_members().collect::<Vec<_>>())?;
 
@@ -171,7 +171,8 @@ impl FaultTable<'_, '_> {
 
         let Some((name, value)) = actions.next() else { return Ok(None) };
         if let Some((second_name, second_value)) = actions.next() {
-            let message = format!("`{name}` and `{second_name}` can't be in one fault: write two [[fault]]");
+            let message =
+                format!("`{name}` and `{second_name}` can't be in one fault: write two [[fault]] tables");
             return Err(self.source.error(&second_value.span(), message));
         }
 
@@ -300,21 +301,22 @@ fn parse_delay(source: &Source<'_>, value: Value<'_, '_>) -> Result<Delay, Inval
     match value.get_ref() {
         DeValue::Array(bounds) => {
             let [min, max] = &bounds[..] else {
-                let message = "a list of delays has the shortest and the longest: [\"10ms\", \"100ms\"]";
+                let message = "a range of delays needs a minimum and a maximum: [\"10ms\", \"100ms\"]";
                 return Err(source.error(&span, message));
             };
 
             let min = source.duration("delay", min)?;
             let max = source.duration("delay", max)?;
             if min > max {
-                return Err(source.error(&span, "the first time of `delay` must be the shorter one"));
+                return Err(source.error(&span, "the first duration in `delay` must be the shorter one"));
             }
             Ok(Delay::Uniform(min, max))
         }
         DeValue::Table(table) => {
             source.check_members(table, &["median", "p99"])?;
             let Some((median, p99)) = table.get("median").zip(table.get("p99")) else {
-                let message = "a distribution has both: { median = \"20ms\", p99 = \"500ms\" }";
+                let message =
+                    "a distribution needs both `median` and `p99`: { median = \"20ms\", p99 = \"500ms\" }";
                 return Err(source.error(&span, message));
             };
 
@@ -382,7 +384,7 @@ fn parse_event(source: &Source<'_>, name: &str, value: Value<'_, '_>) -> Result<
         "clock" => parse_clock_offset(source, value).map(Event::Clock),
         "remove_token" => match value.get_ref() {
             DeValue::Boolean(true) => Ok(Event::RemoveToken),
-            _ => Err(source.error(&value.span(), "`remove_token` must be true; leave it out otherwise")),
+            _ => Err(source.error(&value.span(), "`remove_token` must be true; otherwise, remove it")),
         },
         // The only remaining action is `damage`.
         _ => source.keyword(name, value, &[("backup", Event::DamageBackup)]),

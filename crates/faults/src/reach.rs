@@ -76,8 +76,10 @@ impl Action {
         let (spreads, reason) = match self {
             Self::Forget(Forgotten::Clients) => (neighbors.clusters, HITS_MODULE_FUNCTIONS),
             Self::Event { event, .. } => match event {
-                Event::FullDisk | Event::FullAuditLog => (has_neighbor, "the whole daemon has one disk"),
-                Event::DamageBackup => (has_neighbor, "a backup can have the whole installation"),
+                Event::FullDisk | Event::FullAuditLog => {
+                    (has_neighbor, "all clusters of the daemon share one disk")
+                }
+                Event::DamageBackup => (has_neighbor, "a backup can contain the whole installation"),
                 Event::Clock(_) => {
                     (neighbors.apis_share_clock, "KMS and Private CA follow this cluster's clock")
                 }

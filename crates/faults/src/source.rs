@@ -146,7 +146,7 @@ impl<'t> Source<'t> {
     ) -> Result<Vec<T>, InvalidPlan> {
         match value.get_ref() {
             DeValue::Array(items) if items.is_empty() => {
-                Err(self.error(&value.span(), "the list is empty: leave it out"))
+                Err(self.error(&value.span(), "the list is empty: remove it"))
             }
             DeValue::Array(items) => items.iter().map(read).collect(),
             _ => Ok(vec![read(value)?]),

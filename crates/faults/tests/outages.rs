@@ -110,8 +110,8 @@ fn an_event_names_one_node_a_list_or_all() {
 fn members_that_do_not_fit_are_refused_in_their_line() {
     let cases = [
         ("stop = 0\nonwards = true", "lasts until the plan is cleared"),
-        ("forget = 'login'\nonwards = true", "can happen to every call"),
-        ("rate = 5\nonwards = true", "can happen to every call"),
+        ("forget = 'login'\nonwards = true", "can apply to every call"),
+        ("rate = 5\nonwards = true", "can apply to every call"),
         ("hang = '1s'\nonwards = 1", "true or false"),
         ("hang = '1s'\nonwards = true\ntimes = 2", "leave `times` out"),
         ("hang = '1s'\nonwards = true\nevery = 2", "leave `every` out"),
@@ -183,7 +183,7 @@ fn outage_stays_within_its_api() {
 #[test]
 fn plan_that_mixes_aws_and_pkcs11_is_refused() {
     for (fault, expected) in [
-        ("function = 'kms:Sign'\nreturn = 'CKR_DEVICE_ERROR'", "name an exception"),
+        ("function = 'kms:Sign'\nreturn = 'CKR_DEVICE_ERROR'", "specify an exception"),
         ("return = 'ThrottlingException'", "only AWS calls"),
         ("function = 'kms:*'\nreturn = 'ThrotlingException'", "`ThrottlingException`"),
         ("function = 'kms:Encript'\ndelay = '1s'", "`kms:Encrypt`"),

@@ -258,7 +258,7 @@ fn a_plan_may_be_saved_by_any_editor() {
     assert_eq!(Plan::parse(&utf16).unwrap(), expected);
     assert_eq!(Plan::parse(format!("\u{feff}{plan}").as_bytes()).unwrap(), expected);
     assert_eq!(Plan::parse(plan.replace("\r\n", "\n").as_bytes()).unwrap(), expected);
-    assert!(Plan::parse(&vec![b'#'; 2 << 20]).unwrap_err().message.contains("allowed"));
+    assert!(Plan::parse(&vec![b'#'; 2 << 20]).unwrap_err().message.contains("the limit is"));
 }
 
 #[test]
@@ -292,7 +292,7 @@ fn answer_that_cannot_happen_is_refused() {
     for (fault, reason) in [
         ("answer = 'leading-zero'\nfunction = 'C_Login'", "only C_Sign,"),
         ("answer = 'leading-zero'\nmechanism = 'CKM_RSA_PKCS'", "is for ECDSA"),
-        ("answer = 'other-slot'\nnth = 2", "leave `nth` out"),
+        ("answer = 'other-slot'\nnth = 2", "remove `nth`"),
         ("answer = 'short-page'\nonwards = true", "`onwards` needs"),
         ("answer = 'short'", "one of \"leading-zero\""),
     ] {
@@ -334,6 +334,6 @@ fn idle_is_refused_for_calls_without_a_session() {
     for function in ["C_OpenSession", "kms:Sign"] {
         let plan = format!("[[fault]]\nfunction = '{function}'\nidle = '1s'\ndelay = '1ms'");
         let message = Plan::parse(plan.as_bytes()).unwrap_err().message;
-        assert!(message.contains("has no session that a plan knows: leave `idle` out"), "{message}");
+        assert!(message.contains("have no session that a plan can refer to: remove `idle`"), "{message}");
     }
 }

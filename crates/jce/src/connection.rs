@@ -106,7 +106,7 @@ impl Connection {
                 ..
             }) => {
                 let message =
-                    format!("the login has ended, and the cluster refuses its password now ({code})");
+                    format!("the login has ended, and the cluster now rejects its password ({code})");
                 Error::new(ReturnCode::USER_NOT_LOGGED_IN, message)
             }
             CallError::ClusterReplaced => {

@@ -119,7 +119,7 @@ fn read_config(message: &mut Reader<'_>) -> Result<ClusterConfig> {
     });
 
     let tls = Tls::load(TlsFiles { ca, own: None, tls12: false }).map_err(|error| {
-        let hint = "give withHsmCAFilePath the certificate of the CA that signed the cluster's";
+        let hint = "pass withHsmCAFilePath the certificate of the CA that signed the cluster's certificate";
         Error::new(ReturnCode::GENERAL_ERROR, format!("{error}: {hint}"))
     })?;
     Ok(ClusterConfig { tls: Some(tls), availability, ..ClusterConfig::new(name, nodes) })

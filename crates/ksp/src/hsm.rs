@@ -87,8 +87,8 @@ impl Hsm {
             // supposed user name is part of that password.
             Err(CallError::Login(error)) if error.code == ReturnCode::PIN_INCORRECT => {
                 Err(KspError::Fail(format!(
-                    "the cluster refuses the password in {source}: set that of a crypto user without a \
-                 second factor"
+                    "the cluster rejects the password in {source}: use the password of a crypto user \
+                     without a second factor"
                 )))
             }
             Err(error) => Err(error.into()),

@@ -219,8 +219,8 @@ impl Caller<'_> {
             && self.crypto_user() != Some(owner)
         {
             let message = format!(
-                "this cluster's crypto user {owner} is another user than the key's owner {owner}: to give the key \
-                 to that user, log in as {owner} to both clusters"
+                "this cluster's crypto user {owner} isn't the same user as the key's owner {owner}: to give \
+                 the key to that user, log in as {owner} to both clusters"
             );
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
         }
@@ -235,8 +235,8 @@ impl Caller<'_> {
             let missing = key.acl.share_with.iter().filter(|user| !acl.share_with.contains(user));
             let missing = missing.map(UserName::as_str).collect::<Vec<_>>().join(", ");
             let message = format!(
-                "the key needs {needed} approvals, and too few of its users are in this cluster, which lacks \
-                 {missing}: copy them with `strongroom user replicate`"
+                "the key needs {needed} approvals, but too few of its users exist in this cluster (missing: \
+                 {missing}): copy them with `strongroom user replicate`"
             );
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
         }
@@ -308,7 +308,7 @@ impl Caller<'_> {
 fn not_from_a_clone() -> Error {
     Error::new(
         ReturnCode::ACTION_PROHIBITED,
-        "the object was masked by a cluster of which this one isn't a clone, or was modified in transit: create \
-         a clone with `strongroom backup restore`",
+        "the object was modified in transit, or this cluster isn't a clone of the cluster that masked it: \
+         create a clone with `strongroom backup restore`",
     )
 }

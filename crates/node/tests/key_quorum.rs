@@ -126,7 +126,7 @@ fn quorum_values_are_checked_when_a_key_is_made() {
             "ann owns the key: share it with another crypto user",
         );
         refused(ann.ask_with(terms(&["eve"], 0, 0), aes(on_token())), bad, "there is no crypto user eve");
-        let twice = "ben is named twice in the list of users to share the key with";
+        let twice = "ben appears twice in the list of users to share the key with";
         refused(ann.ask_with(terms(&["ben", "cyd", "ben"], 0, 0), aes(on_token())), bad, twice);
     }
 }

@@ -338,7 +338,7 @@ fn deleted_users_and_their_namesakes_get_no_share() {
 
     let protected = shared_key(&mut ann, &["ben", "cyd", "dan"], 3);
     let (_, message) = refusal(&mut there, insert(&ann.bytes(extract(protected, CLONE))));
-    assert!(message.contains("which lacks ben, cyd"), "{message}");
+    assert!(message.contains("(missing: ben, cyd)"), "{message}");
 }
 
 #[test]
@@ -351,7 +351,7 @@ fn officer_cannot_insert_a_key_for_a_namesake_of_its_owner() {
     let masked = owner.bytes(extract(key, CLONE));
 
     let (_, message) = refusal(&mut clone.officer(9), insert(&masked));
-    assert!(message.contains("another user than the key's owner"), "{message}");
+    assert!(message.contains("isn't the same user as the key's owner"), "{message}");
 
     let mut namesake = clone.client(2);
     namesake.login(Role::CryptoUser, Some("other"), APP).unwrap();

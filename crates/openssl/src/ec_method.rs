@@ -262,7 +262,7 @@ impl EcMethod {
 }
 
 fn incomplete_key_error() -> Error {
-    Reason::Unsupported.because("the reference PEM lacks a named prime curve or its public key")
+    Reason::Unsupported.because("the reference PEM is missing a named prime curve or its public key")
 }
 
 /// Signs a digest: in the cluster for a reference PEM, and with OpenSSL's own function for a software key.

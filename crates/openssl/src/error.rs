@@ -39,9 +39,9 @@ impl Reason {
     pub(crate) const STRINGS: [(Self, &CStr); 8] = [
         (Self::Pin, c"CLOUDHSM_PIN is missing or wrong"),
         (Self::Configuration, c"configuration of the cluster is missing or wrong"),
-        (Self::Unreachable, c"cluster doesn't answer"),
+        (Self::Unreachable, c"cluster doesn't respond"),
         (Self::KeyNotFound, c"key isn't in the cluster"),
-        (Self::Rejected, c"cluster refuses the operation"),
+        (Self::Rejected, c"cluster rejects the operation"),
         (Self::InvalidData, c"data doesn't fit the key"),
         (Self::Unsupported, c"operation isn't supported"),
         (Self::Internal, c"internal error"),

@@ -23,38 +23,44 @@ pub enum ProbeError {
     #[error("the module has no initialized token; check its configuration")]
     NoToken,
     /// Holds the list of tokens to choose from.
-    #[error("--token must name exactly one of the module's tokens, by its label or serial number: {0}")]
+    #[error("--token must identify exactly one of the module's tokens, by its label or serial number: {0}")]
     AmbiguousToken(String),
 
     // Logging in
     #[error(
-        "the token reports failed logins, and another one could lock the user; log in once with another tool first"
+        "the token reports failed logins, and another failure could lock the user; log in once with another \
+         tool first"
     )]
     FailedLogins,
     #[error("C_Login failed with {0}, and the probe doesn't retry; check the PIN with another tool")]
     Login(ReturnCode),
 
     // Conditions under which the probe can't safely create objects
-    #[error("the unfinished file is from another model or firmware; name another --output")]
+    #[error("the unfinished file is from another model or firmware; choose another --output")]
     OtherDevice,
     #[error("the token stores objects even if CKA_TOKEN is false; add --token-objects to allow that")]
     StoresObjects,
     #[error(
-        "the token creates no session object ({0}); add --read-only, or if it has only token objects, --token-objects"
+        "the token can't create a session object ({0}); add --read-only, or --token-objects if it supports \
+         only token objects"
     )]
     NoSessionObjects(ReturnCode),
-    #[error("the token creates no object ({0}); check that the user may create keys, or add --read-only")]
+    #[error(
+        "the token can't create an object ({0}); check that the user may create keys, or add --read-only"
+    )]
     NoObjects(ReturnCode),
     #[error(
         "the token has no space for another object (CKR_DEVICE_MEMORY); free some, or use an empty partition"
     )]
     NoSpace,
     #[error(
-        "the token doesn't keep the labels of objects, so the probe couldn't find its own after a crash; add --read-only"
+        "the token doesn't keep objects' labels, so the probe couldn't find its own objects after a crash; \
+         add --read-only"
     )]
     LosesLabels,
     #[error(
-        "the token isn't empty, so the unfinished file can't be continued; add --allow-non-empty, or name another --output"
+        "the token isn't empty, so the unfinished file can't be continued; add --allow-non-empty, or choose \
+         another --output"
     )]
     NotEmpty,
 

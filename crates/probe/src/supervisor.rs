@@ -199,7 +199,7 @@ impl<'a> Supervisor<'a> {
 
         let skipped_in_subject = failures.skipped.iter().filter(|skipped| skipped[0] == subject).count();
         if skipped_in_subject == MAX_SKIPPED_PER_SUBJECT {
-            self.outcome.unanswered.push(format!("{subject}: the remaining questions"));
+            self.outcome.unanswered.push(format!("{subject}: the remaining checks"));
             failures.skipped.insert(vec![subject]);
         }
         Ok(())
@@ -251,7 +251,7 @@ impl<'a> Supervisor<'a> {
                 Report::Group(index) => self.enter_group(index),
                 Report::Answer(fields) => {
                     let Some((subject, question, answer)) = parse_answer(&fields) else {
-                        return Err(ProbeError::Crash("it damaged an answer".to_owned()));
+                        return Err(ProbeError::Crash("it corrupted a probe result".to_owned()));
                     };
                     self.outcome.answers.insert(subject, question, answer);
                 }

@@ -150,7 +150,7 @@ impl Entry {
             && let Some(key_type) = object.info.key_type
             && !spec.matches(key_type, object.info.size, &object.attributes)
         {
-            return Err(ConflictError::Different("another type, size or curve"));
+            return Err(ConflictError::Different("a different type, size or curve"));
         }
         if !self.has_same_key(object, sibling) {
             return Err(ConflictError::Different("another key"));

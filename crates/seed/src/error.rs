@@ -18,9 +18,9 @@ pub enum EntryError {
     #[error("the entry has no label: add one, or label = \"\"")]
     NoLabel,
     /// The number is the line of the earlier entry.
-    #[error("the entry in line {0} has the same label: change one, or join their files")]
+    #[error("the entry in line {0} has the same label: change one label, or list all files in one entry")]
     DuplicateLabel(usize),
-    #[error("an entry with an empty label needs an ID, by which clients can find it")]
+    #[error("an entry with an empty label needs an ID, so that clients can find it")]
     NoLabelOrId,
     #[error("the entry has too many {items}: the limit is {limit}")]
     Limit { items: &'static str, limit: usize },
@@ -31,37 +31,37 @@ pub enum EntryError {
 
     #[error("the entry needs a file, or the type of a key to generate")]
     NoContent,
-    #[error("file is an empty list")]
+    #[error("`file` is an empty list")]
     NoFiles,
     /// A file can't be read. The string is the message from the [`ReadFile`](crate::ReadFile) callback.
     #[error("{0}")]
     Read(String),
-    #[error("file must name a file, but looks like a key or a certificate: save that in a file")]
+    #[error("`file` must be a path, but looks like a key or a certificate: save that content in a file")]
     ContentAsFileName,
     #[error(transparent)]
     File(#[from] KeyFileError),
     #[error("{path} has {actual} bytes, but the type needs {expected} bytes or {digits} hexadecimal digits", digits = 2 * expected)]
     SecretLength { path: String, actual: usize, expected: usize },
-    #[error("a secret key has one file")]
+    #[error("a secret key must come from a single file")]
     SeveralSecretFiles,
-    #[error("the files have different keys: give each key its own entry")]
+    #[error("the files contain different keys: give each key its own entry")]
     DifferentKeys,
-    #[error("the files have no key of this type: correct the type, or remove it")]
+    #[error("the files contain no key of this type: fix the type, or remove it")]
     TypeMismatch,
-    #[error("no certificate is for the key: check the names of the files")]
+    #[error("no certificate matches the key: check the file names")]
     NoCertificateForKey,
-    #[error("several certificates are for the key: give only one of them")]
+    #[error("several certificates match the key: list only one of them")]
     SeveralCertificatesForKey,
-    #[error("the certificates aren't one chain: give each its own entry")]
+    #[error("the certificates don't form one chain: give each its own entry")]
     SeveralChains,
 
     #[error("the subject of a self-signed certificate must look like CN=web,O=Example")]
     InvalidSubject,
-    #[error("the files have a certificate, so the entry can't also be self-signed")]
+    #[error("the files contain a certificate, so the entry can't also be self-signed")]
     SecondCertificate,
     #[error("a self-signed certificate needs a private key for RSA or ECDSA")]
     CannotSign,
-    #[error("only an imported private key can do without its public key")]
+    #[error("only an imported private key can omit its public key")]
     PublicKeyNeeded,
     /// `half` is "public" or "private".
     #[error("{flag} is for a {half} or a secret key, and the entry has none")]
@@ -75,7 +75,7 @@ pub enum ConflictError {
     /// The string describes the difference, such as "another key".
     #[error("an object with this label exists, and has {0}")]
     Different(&'static str),
-    #[error("an object with this label exists, and is of another class")]
+    #[error("an object with this label exists, and has a different class")]
     DifferentClass,
     #[error("its public key exists, but its private key is gone")]
     NoPrivateKey,

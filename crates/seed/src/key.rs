@@ -34,7 +34,9 @@ pub struct KeySpec {
 pub enum KeySpecError {
     #[error("the type must be rsa:BITS, ec:CURVE, aes:BYTES or generic:BYTES")]
     UnknownType,
-    #[error("the type rsa needs an even number of {MIN_RSA_BITS} to {MAX_RSA_BITS} bits, as in rsa:2048")]
+    #[error(
+        "the type rsa needs an even number of bits from {MIN_RSA_BITS} to {MAX_RSA_BITS}, as in rsa:2048"
+    )]
     RsaSize,
     #[error("the type ec needs a known curve, as in ec:secp256r1 or ec:ed25519")]
     UnknownCurve,

@@ -48,7 +48,10 @@ pub struct MechanismFilter {
 
 /// An error from reading SoftHSM's configuration file.
 #[derive(Debug, thiserror::Error)]
-#[error("SoftHSM's configuration {} can't be read: {error}; set SOFTHSM2_CONF to a file that can", path.display())]
+#[error(
+    "SoftHSM's configuration {} can't be read: {error}; set SOFTHSM2_CONF to a readable file",
+    path.display()
+)]
 pub struct ConfigError {
     path: PathBuf,
     error: io::Error,

@@ -22,19 +22,19 @@ pub enum TokenError {
     },
     /// This process can't read an object's file, although the file may be intact. The string is the message
     /// of the underlying error.
-    #[error(
-        "{0}; run the command as a user who can read it, or move that file away to do without its object"
-    )]
+    #[error("{0}; run the command as a user who can read it, or move that file elsewhere to skip its object")]
     UnreadableObject(String),
     /// The directory contains no token.
-    #[error("{} has no tokens of SoftHSM: name the directory that softhsm2.conf has as directories.tokendir", .0.display())]
+    #[error("{} contains no SoftHSM tokens: specify the directory that directories.tokendir in \
+        softhsm2.conf points to", .0.display())]
     NoToken(PathBuf),
     /// Another program is modifying the token.
-    #[error("a program is changing {}: end the programs that use SoftHSM, then try again", .0.display())]
+    #[error("a program is changing {}: stop the programs that use SoftHSM, then try again", .0.display())]
     InUse(PathBuf),
     /// The token's database has the journal at this path, so SQLite must first finish or roll back a
     /// transaction.
-    #[error("{} has an unfinished change: end the programs that use SoftHSM, run `softhsm2-util --show-slots`, then try again", .0.display())]
+    #[error("{} has an unfinished change: stop the programs that use SoftHSM, run `softhsm2-util \
+        --show-slots`, then try again", .0.display())]
     UnfinishedTransaction(PathBuf),
     /// A file's content isn't in SoftHSM's format.
     #[error("{} is damaged: {problem}. Restore the token from a copy", path.display())]
@@ -45,11 +45,13 @@ pub enum TokenError {
         problem: FormatError,
     },
     /// The directory contains both a database and object files, so it's unclear which token is meant.
-    #[error("{} has both a database and object files: move away those that objectstore.backend doesn't select", .0.display())]
+    #[error("{} has both a database and object files: move away the files that objectstore.backend doesn't \
+        select", .0.display())]
     TwoFormats(PathBuf),
     /// Strongroom created the token while it was standing in for SoftHSM, so the objects aren't in SoftHSM's
     /// format.
-    #[error("{} isn't a token of SoftHSM, but was created after `strongroom softhsm on`: name the others with --token", .0.display())]
+    #[error("{} isn't a SoftHSM token, because it was created after `strongroom softhsm on`: select the \
+        other tokens with --token", .0.display())]
     CreatedByStrongroom(PathBuf),
     /// The token with this label has no user PIN.
     #[error("the SoftHSM token {0:?} has no user PIN: set one with `pkcs11-tool --init-pin`")]
@@ -68,9 +70,9 @@ pub enum TokenError {
 pub enum FormatError {
     #[error("it isn't a file")]
     NotAFile,
-    #[error("it has {size} bytes, and such a file has at most {limit}")]
+    #[error("it has {size} bytes, but such a file can have at most {limit}")]
     TooLarge { size: u64, limit: usize },
-    #[error("it ends too early")]
+    #[error("it's truncated")]
     Truncated,
     #[error(transparent)]
     Sqlite(#[from] SqliteError),
@@ -88,7 +90,7 @@ pub enum FormatError {
     MissingTokenFile,
     #[error("the object with the token's attributes is missing")]
     MissingTokenObject,
-    #[error("{TOKEN_FILE} lacks the label, serial number or flags")]
+    #[error("{TOKEN_FILE} is missing the label, serial number or flags")]
     IncompleteHeader,
     /// The string names the attribute, such as "label".
     #[error("the token's {0} is missing or wrong")]

@@ -158,8 +158,8 @@ mod tests {
         let nested = pack(&[A::WRAP_TEMPLATE.0, TEMPLATE, 0], &[]);
         for (content, problem) in [
             (pack(&[1, A::LABEL.0, 6, 0], &[]), "unknown kind 6"),
-            (pack(&[1, A::LABEL.0, BYTES, u64::MAX], b"hi"), "ends too early"),
-            (pack(&[1, A::ALLOWED_MECHANISMS.0, MECHANISMS, 1 << 61], b"hi"), "ends too early"),
+            (pack(&[1, A::LABEL.0, BYTES, u64::MAX], b"hi"), "truncated"),
+            (pack(&[1, A::ALLOWED_MECHANISMS.0, MECHANISMS, 1 << 61], b"hi"), "truncated"),
             (pack(&[1, A::LABEL.0, ULONG, 1], &[]), "CKA_LABEL has a value of the wrong type"),
             (pack(&[1, A::SIGN.0, BYTES, 2], b"hi"), "CKA_SIGN has a value of the wrong type"),
             (pack(&[1, A::UNWRAP_TEMPLATE.0, TEMPLATE, nested.len() as u64], &nested), "unknown kind 4"),

@@ -427,7 +427,7 @@ mod tests {
             objects.iter().map(|object| object.corruption.as_ref().map(ToString::to_string)).collect();
         assert_eq!(
             problems,
-            [Some("its CKA_LABEL can't be decrypted".into()), None, Some("it ends too early".into())]
+            [Some("its CKA_LABEL can't be decrypted".into()), None, Some("it's truncated".into())]
         );
     }
 
@@ -435,7 +435,7 @@ mod tests {
     fn token_without_a_usable_header_is_refused() {
         let cut = encode(&object(false))[..20].to_vec();
         for (objects, problem) in [
-            (vec![("token.object", cut)], "token.object is damaged: it ends too early"),
+            (vec![("token.object", cut)], "token.object is damaged: it's truncated"),
             (vec![("token.object", encode(&object(false)))], "the token's label is missing"),
             (vec![("sqlite3.db", Vec::new())], "both a database and object files"),
         ] {

@@ -22,7 +22,7 @@ pub enum NotText {
     #[error("isn't text in UTF-8, or in UTF-16 with a byte-order mark: save it as UTF-8")]
     Malformed,
     /// The text contains NUL characters, which suggests UTF-16 without a byte-order mark.
-    #[error("has NUL characters, as UTF-16 without a byte-order mark has: save it as UTF-8")]
+    #[error("contains NUL characters, so it may be UTF-16 without a byte-order mark: save it as UTF-8")]
     Nul,
 }
 

@@ -58,7 +58,7 @@ fn paste_hint(line: &str) -> &'static str {
     } else if line.contains(['\u{201c}', '\u{201d}']) {
         ". The line has curly quotes: replace them with \""
     } else if line.starts_with("```") {
-        ". The line is the fence of a block in Markdown: remove it"
+        ". The line is a Markdown code fence: remove it"
     } else {
         ""
     }

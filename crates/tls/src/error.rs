@@ -112,15 +112,15 @@ fn describe_alert(alert: AlertDescription) -> String {
 
     let description = match alert {
         Alert::CertificateRequired => {
-            "refused a connection without a client certificate, which the cluster asks for"
+            "refused a connection without a client certificate, which the cluster requires"
         }
         Alert::UnknownCA | Alert::BadCertificate | Alert::CertificateUnknown => {
-            "refused the certificate, which doesn't chain to one that it trusts"
+            "rejected the certificate, which doesn't chain to a certificate that it trusts"
         }
         Alert::DecryptError | Alert::UnsupportedCertificate => {
-            "refused the certificate for its signature algorithm, usage or extensions"
+            "rejected the certificate because of its signature algorithm, usage or extensions"
         }
-        Alert::CertificateExpired => "refused the certificate, which isn't valid now",
+        Alert::CertificateExpired => "rejected the certificate, which has expired or isn't valid yet",
         Alert::ProtocolVersion => "offers no supported TLS version",
         alert => return format!("refused the connection (TLS alert {alert:?})"),
     };
@@ -134,7 +134,7 @@ fn describe_certificate_error(error: &CertificateError) -> String {
     let description = match error {
         Error::Expired | Error::ExpiredContext { .. } => "has a certificate that has expired",
         Error::NotValidYet | Error::NotValidYetContext { .. } => "has a certificate that isn't valid yet",
-        Error::UnknownIssuer => "has a certificate that doesn't chain to one that is trusted",
+        Error::UnknownIssuer => "has a certificate that doesn't chain to a trusted certificate",
         Error::InvalidPurpose | Error::InvalidPurposeContext { .. } => {
             "has a certificate for another purpose (its extended key usage)"
         }

@@ -133,7 +133,8 @@ fn read_private_key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 
     let Some(key) = keys.first().and_then(|der| PrivateKeyDer::try_from(der.as_slice()).ok()) else {
         let reason = format!(
-            "it has no private key without a passphrase; `openssl pkey -in {} -out new.key` saves one without it",
+            "it contains no unencrypted private key; `openssl pkey -in {} -out new.key` saves the key \
+             without its passphrase",
             strongroom_os::terminal::quoted_path(file)
         );
         return Err(TlsError::invalid(file, reason));

@@ -17,7 +17,7 @@ pub enum FileError {
     #[error("{0}")]
     Io(#[from] io::Error),
     /// The file has more than [`MAX_FILE_SIZE`] bytes.
-    #[error("it's larger than {} MiB, the limit for a twin's file", MAX_FILE_SIZE >> 20)]
+    #[error("it's larger than {} MiB, the limit for a twin file", MAX_FILE_SIZE >> 20)]
     TooLarge,
     /// The file isn't text in any supported encoding.
     #[error("it {0}")]
@@ -26,7 +26,7 @@ pub enum FileError {
     #[error("line {0}: {1}")]
     Line(u32, LineError),
     /// The file has no answers, so its twin wouldn't differ from the `standard` profile.
-    #[error("it has no answers; `strongroom probe` writes such a file")]
+    #[error("it contains no probe results; `strongroom probe` writes a twin file")]
     Empty,
     /// The probe that wrote the file didn't finish.
     #[error("it's unfinished; rerun the `strongroom probe` command to continue it")]
@@ -51,22 +51,22 @@ pub enum LineError {
     #[error("format {0} is newer than format {FORMAT}, which this version reads; upgrade Strongroom")]
     NewerFormat(u32),
 
-    #[error("unknown subject {}; docs/reference/twin-files.md lists them", quote(.0))]
+    #[error("unknown subject {}; docs/reference/twins.md lists them", quote(.0))]
     UnknownSubject(String),
-    #[error("the subject {} needs -public or -private at its end", quote(.0))]
+    #[error("the subject {} must end in -public or -private", quote(.0))]
     MissingKeyClass(String),
-    #[error("unknown answer {}; docs/reference/twin-files.md lists them", quote(.0))]
+    #[error("unknown result {}; docs/reference/twins.md lists them", quote(.0))]
     UnknownAnswer(String),
-    #[error("unknown question {}; docs/reference/twin-files.md lists them", quote(.0))]
+    #[error("unknown check {}; docs/reference/twins.md lists them", quote(.0))]
     UnknownQuestion(String),
-    #[error("unknown mechanism {}; correct its name, or remove it if Strongroom lacks it", quote(.0))]
+    #[error("unknown mechanism {}; fix its name, or remove it if Strongroom doesn't support it", quote(.0))]
     UnknownMechanism(String),
 
-    #[error("\"{question}\" isn't a question about \"{subject}\"; docs/reference/twin-files.md lists them")]
+    #[error("\"{question}\" isn't a check for \"{subject}\"; docs/reference/twins.md lists them")]
     MisplacedQuestion { subject: Subject, question: Question },
-    #[error("\"{answer}\" isn't an answer to \"{question}\" in \"{subject}\"")]
+    #[error("\"{answer}\" isn't a possible result of \"{question}\" in \"{subject}\"")]
     MisplacedAnswer { subject: Subject, question: Question, answer: Answer },
-    #[error("\"{question}\" has another answer in line {other_line}; remove one")]
+    #[error("\"{question}\" has a different result in line {other_line}; remove one of them")]
     ConflictingAnswers { question: Question, other_line: u32 },
 }
 

@@ -155,12 +155,12 @@ impl<'t> Reader<'t> {
 
     /// Parses `ANSWER = [QUESTION, ...]`, and adds an entry for each question.
     fn parse_answer(&mut self, subject: Subject, entries: &mut Vec<Entry>) -> Result<(), LineError> {
-        let name = self.parse_string("an answer")?;
+        let name = self.parse_string("a result")?;
         let Some(answer) = parse_leniently(&name, Answer::parse) else {
             return Err(LineError::UnknownAnswer(name.into_owned()));
         };
-        self.expect(TokenKind::Equals, "= after an answer, which needs quotes if it has spaces")?;
-        self.expect(TokenKind::LeftSquareBracket, "a list of questions, such as [\"TOKEN=false\"]")?;
+        self.expect(TokenKind::Equals, "= after a result, which needs quotes if it has spaces")?;
+        self.expect(TokenKind::LeftSquareBracket, "a list of checks, such as [\"TOKEN=false\"]")?;
 
         while self.peek_past_newlines() != TokenKind::RightSquareBracket {
             let question = self.parse_question(subject)?;
@@ -173,7 +173,7 @@ impl<'t> Reader<'t> {
             entries.push(Entry { question, answer: answer.clone(), line: self.line });
 
             if self.peek_past_newlines() != TokenKind::RightSquareBracket {
-                self.expect(TokenKind::Comma, "a comma or ] after a question in quotes")?;
+                self.expect(TokenKind::Comma, "a comma or ] after a check in quotes")?;
             }
         }
 
@@ -183,7 +183,7 @@ impl<'t> Reader<'t> {
     }
 
     fn parse_question(&mut self, subject: Subject) -> Result<Question, LineError> {
-        let raw = self.take_raw_string("a question or ]")?;
+        let raw = self.take_raw_string("a check or ]")?;
         let vacant = match self.questions.entry(raw.as_str()) {
             Occupied(cached) => return Ok(*cached.get()),
             Vacant(vacant) => vacant,

@@ -11,8 +11,8 @@ use crate::answers::Entry;
 /// The column at which a list of questions wraps to the next line.
 const MAX_WIDTH: usize = 140;
 
-const HEADER: &str =
-    "# A PKCS#11 token's answers to `strongroom probe`. `strongroom probe compare FILE` summarizes them.";
+const HEADER: &str = "# The results of `strongroom probe` for a PKCS#11 token. `strongroom probe compare \
+    FILE` summarizes them.";
 
 impl fmt::Display for Answers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -95,13 +95,13 @@ fn mistakes_name_their_line_and_cause() {
     for (file, expected) in [
         ("[generate aes]", "line 1: expected ] after a subject in quotes"),
         ("\nok = ['LABEL']", "line 2: \"ok\" needs a subject"),
-        ("['generate aes']\nok = ['SIGN']", "line 2: \"SIGN\" isn't a question about"),
-        ("['generate aes']\ntrue = ['SIGN=true']", "line 2: \"true\" isn't an answer to"),
-        ("['verify ECDSA']\n0x0 = ['damaged']", "line 2: unknown answer"),
-        ("['set aes']\nok = ['ID']\nignored = [\n'ID']", "line 4: \"ID\" has another answer in line 2"),
-        ("['generate ec']", "line 1: the subject \"generate ec\" needs -public or -private"),
+        ("['generate aes']\nok = ['SIGN']", "line 2: \"SIGN\" isn't a check for"),
+        ("['generate aes']\ntrue = ['SIGN=true']", "line 2: \"true\" isn't a possible result of"),
+        ("['verify ECDSA']\n0x0 = ['damaged']", "line 2: unknown result"),
+        ("['set aes']\nok = ['ID']\nignored = [\n'ID']", "line 4: \"ID\" has a different result in line 2"),
+        ("['generate ec']", "line 1: the subject \"generate ec\" must end in -public or -private"),
         ("[mechanisms]\nok = ['CKM_SKIPJACK_ECB64']", "line 2: unknown mechanism"),
-        ("['size generate ec']\nok = ['secp224k1']", "line 2: unknown question"),
+        ("['size generate ec']\nok = ['secp224k1']", "line 2: unknown check"),
         ("['set aes']\nok = [\u{201c}ID\u{201d}]", "straight quotes"),
     ] {
         let message = file.parse::<Answers>().unwrap_err().to_string();

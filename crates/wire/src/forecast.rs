@@ -39,7 +39,7 @@ macro_rules! no_forecast_reasons {
             pub fn explain(name: &str) -> &'static str {
                 match name {
                     $($name => $explanation,)*
-                    _ => "with a reason that only a later version knows",
+                    _ => "for a reason that only a later version knows",
                 }
             }
         }
@@ -49,6 +49,6 @@ macro_rules! no_forecast_reasons {
 no_forecast_reasons! {
     Failed = "failed", "that failed here";
     UnknownTemplate = "unknown-template", "with a key whose template is unknown: CloudHSM has other defaults";
-    UnsupportedKey = "unsupported-key", "with a key of a size or curve that CloudHSM lacks";
-    Unanswered = "unanswered", "that no node rehearsed: it was unreachable, or older than the library";
+    UnsupportedKey = "unsupported-key", "with a key of a size or curve that CloudHSM doesn't support";
+    Unanswered = "unanswered", "that no node checked: the node was unreachable, or older than the library";
 }

@@ -50,7 +50,7 @@ pub fn common_protocol(offered: u16) -> Result<u16, Error> {
 
     let message = format!(
         "the client speaks protocol {offered}, but this node serves protocol {PREVIOUS_PROTOCOL} and later: \
-         replace the client's library or command with that of Strongroom {} or later",
+         upgrade the client's library or command to Strongroom {} or later",
         env!("CARGO_PKG_VERSION")
     );
     Err(Error::new(ReturnCode::DEVICE_ERROR, message))

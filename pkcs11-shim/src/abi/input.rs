@@ -78,7 +78,10 @@ impl<'a> InBytes<'a> {
     /// `CKR_ARGUMENTS_BAD` for more than `limit` bytes, and in the same cases as [`Self::bytes`].
     pub(crate) fn bytes_at_most(&self, limit: usize) -> Result<&'a [u8]> {
         if self.len > limit {
-            return Err(bad_arguments(format!("{} bytes where at most {limit} are allowed", self.len)));
+            return Err(bad_arguments(format!(
+                "{} bytes were passed, but at most {limit} are allowed",
+                self.len
+            )));
         }
         self.bytes()
     }

@@ -78,7 +78,7 @@ impl RawMechanism<'_> {
     pub(crate) fn aead(self) -> Result<Aead> {
         let kind = self.kind();
         Aead::from_mechanism(kind).ok_or_else(|| {
-            Error::new(ReturnCode::MECHANISM_INVALID, format!("{kind} has no parameters for each message"))
+            Error::new(ReturnCode::MECHANISM_INVALID, format!("{kind} has no per-message parameters"))
         })
     }
 

@@ -63,7 +63,7 @@ pub(crate) trait Device: Send + Sync {
         {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
-                format!("only the profile cloudhsm has {kind}"),
+                format!("only the `cloudhsm` profile supports {kind}"),
             ));
         }
         Ok(())
@@ -161,6 +161,6 @@ fn template_class(template: &Attributes) -> Option<ObjectClass> {
 }
 
 fn unlisted_mechanism(kind: MechanismType) -> Error {
-    let message = format!("the cluster's profile doesn't have mechanism {:#x}", kind.0);
+    let message = format!("the cluster's profile doesn't support mechanism {:#x}", kind.0);
     Error::new(ReturnCode::MECHANISM_INVALID, message)
 }

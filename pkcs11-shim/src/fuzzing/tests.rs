@@ -44,7 +44,7 @@ fn structures(mechanism: CK_MECHANISM_TYPE) -> Vec<usize> {
         mechanism.unwrap().parse().map_or_else(|error| error.message, |_| String::new())
     };
     let refusals: Vec<String> = (1..=LONGEST).map(refusal).collect();
-    let refused = |refusal: &str| refusal.contains("takes a structure of another length");
+    let refused = |refusal: &str| refusal.contains("takes a structure of a different length");
     if !refusals.iter().any(|refusal| refused(refusal)) {
         return Vec::new();
     }

@@ -100,7 +100,7 @@ impl HandleTable {
 
         let assigned = read(&self.entries).by_handle.get(&object.0).map(|entry| entry.number);
         assigned.or_else(|| self.new_number()).ok_or_else(|| {
-            let message = "this process has used all object handles of 32 bits: restart it";
+            let message = "this process has used up all 32-bit object handles: restart it";
             Error::new(ReturnCode::HOST_MEMORY, message)
         })
     }

@@ -97,7 +97,7 @@ pub(crate) fn encrypt_init(
 pub(crate) fn digest_init(session: &Session, mechanism: Option<RawMechanism<'_>>) -> Result<()> {
     run_init(session, Operations::digest, mechanism, |nodes, parsed| {
         if nodes.rejects_mechanism(parsed.mechanism.kind, ck::CKF_DIGEST) {
-            let message = format!("the cluster's profile doesn't have {}", parsed.mechanism.kind);
+            let message = format!("the cluster's profile doesn't support {}", parsed.mechanism.kind);
             return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));
         }
         DigestOperation::new(&parsed)

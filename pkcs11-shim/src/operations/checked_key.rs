@@ -57,7 +57,7 @@ impl CheckedKey {
         if nodes.rejects_mechanism(mechanism.kind, flag) {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
-                format!("the cluster's profile doesn't allow {} for this", spec.name),
+                format!("the cluster's profile doesn't allow {} for this operation", spec.name),
             ));
         }
 
@@ -144,7 +144,7 @@ pub(crate) fn check_key_usage(purpose: Purpose, spec: &MechanismSpec, key: &Obje
     if !key.key_type.is_some_and(|key_type| spec.takes(key_type)) {
         return Err(Error::new(
             ReturnCode::KEY_TYPE_INCONSISTENT,
-            format!("{} doesn't support keys of the type of key {}", spec.name, key.handle),
+            format!("{} doesn't support the type of key {}", spec.name, key.handle),
         ));
     }
 

@@ -156,6 +156,6 @@ fn check_no_parameter(parameter: ParamBlock) -> Result<()> {
     }
     Err(Error::new(
         ReturnCode::MECHANISM_PARAM_INVALID,
-        "the mechanism has no parameters for each message, only those of the Init function",
+        "the mechanism has no per-message parameters; pass its parameters to the Init function",
     ))
 }

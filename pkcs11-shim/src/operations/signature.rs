@@ -130,7 +130,7 @@ impl SignatureOperation {
         if matches!(self.algorithm, Algorithm::MlDsaOfDigest | Algorithm::SlhDsaOfDigest) {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
-                format!("{} takes its data in one part", self.checked_key.mechanism.kind),
+                format!("{} doesn't support multi-part operations", self.checked_key.mechanism.kind),
             ));
         }
 
@@ -306,6 +306,6 @@ impl ActiveOperation for SignatureOperation {
 
 /// Returns the error for a signature whose length doesn't fit the key.
 pub(super) fn wrong_signature_len(expected: usize, actual: usize) -> Error {
-    let message = format!("a signature has {expected} bytes with this key, not {actual}");
+    let message = format!("a signature must have {expected} bytes with this key, not {actual}");
     Error::new(ReturnCode::SIGNATURE_LEN_RANGE, message)
 }

@@ -93,7 +93,12 @@ impl Slot {
         match config {
             Ok(config) => Self::from_clusters(config.clusters, config_path.as_ref()),
             Err(error) => {
-                log::write(Level::Error, format_args!("no configuration: {error}"));
+                log::write(
+                    Level::Error,
+                    format_args!(
+                        "no configuration: {error} (docs/guides/troubleshooting.md#no-token-is-found)"
+                    ),
+                );
                 token_directory::warn_if_copied();
                 let index = 0;
                 Ok(vec![Self::new(index, config_path, OnceLock::new())])
@@ -252,7 +257,13 @@ impl Slot {
         let serial = match self.fetch_cluster_info() {
             Ok(cluster) => Some(Arc::from(&*cluster.serial)),
             Err(error) => {
-                log::write(Level::Warn, format_args!("slot {} has no token: {error}", self.id()));
+                log::write(
+                    Level::Warn,
+                    format_args!(
+                        "slot {} has no token: {error} (docs/guides/troubleshooting.md#no-token-is-found)",
+                        self.id()
+                    ),
+                );
                 None
             }
         };

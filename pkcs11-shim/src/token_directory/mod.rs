@@ -121,8 +121,8 @@ pub(crate) fn imitates_softhsm(slot: &Slot) -> bool {
 pub(crate) fn warn_if_copied() {
     if let Some(path) = library_path().filter(|path| path.ends_with("libsofthsm2.so")) {
         print_once(&format!(
-            "{} is a copy of Strongroom's module, which doesn't read softhsm2.conf: link to the switched library \
-             instead, or name the copy in `strongroom softhsm on --path`",
+            "{} is a copy of Strongroom's module, which doesn't read softhsm2.conf: link to the switched \
+             library instead, or pass the copy to `strongroom softhsm on --path`",
             path.display()
         ));
     }

@@ -139,8 +139,8 @@ pub(crate) fn run_with_change_warnings(
     // needs no warning: it's deleted when its last change is undone.
     if files::stamp(&overlay).is_ok_and(|stamp| Some(stamp) != stamp_before) {
         print_once(&format!(
-            "the token {}: SoftHSM won't see this program's changes, which are in strongroom.changes there and apply \
-             only until `strongroom softhsm off`",
+            "the token {}: SoftHSM won't see this program's changes, which are stored in the token's file \
+             strongroom.changes and apply only until `strongroom softhsm off`",
             daemon.directory().path().display()
         ));
     }

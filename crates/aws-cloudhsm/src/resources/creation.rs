@@ -147,8 +147,9 @@ impl ResourceManager {
         }
         if !self.config.allow_hsm1 {
             return Err(errors::invalid(
-                "Provided HsmType is not supported. AWS has ended hsm1.medium: use hsm2m.medium, or set allow_hsm1 = true in \
-                 the section [aws] of the daemon's configuration, or start Strongroom with STRONGROOM_ALLOW_HSM1=1",
+                "Provided HsmType is not supported. AWS has discontinued hsm1.medium: use hsm2m.medium, or \
+                 set allow_hsm1 = true in the section [aws] of the daemon's configuration, or start \
+                 Strongroom with STRONGROOM_ALLOW_HSM1=1",
             ));
         }
         Ok(())
@@ -260,7 +261,8 @@ fn kind_from_backup(source: &BackupInfo, hsm: HsmType, mode: Option<ClusterMode>
     let backup = &source.id;
     let Some(original) = source.cloudhsm_options.map(Kind::from) else {
         return Err(errors::invalid(format!(
-            "the cluster of {backup} doesn't have the profile cloudhsm: restore it with `strongroom backup restore`"
+            "the cluster of {backup} doesn't have the `cloudhsm` profile: restore it with `strongroom \
+             backup restore`"
         )));
     };
 
@@ -268,7 +270,7 @@ fn kind_from_backup(source: &BackupInfo, hsm: HsmType, mode: Option<ClusterMode>
         && mode != original.mode
     {
         return Err(errors::invalid(format!(
-            "the cluster of {backup} has mode {}, which can't change to {mode}: leave Mode out",
+            "the cluster of {backup} has mode {}, which can't change to {mode}: omit Mode",
             original.mode
         )));
     }

@@ -234,7 +234,7 @@ fn unused_address(resources: &Resources, requested: &IpAddress) -> Result<Ipv4Ad
     let mut hsms = resources.clusters.values().flat_map(|record| &record.hsms);
     if let Some(holder) = hsms.find(|hsm| hsm.address == Some(address)) {
         return Err(errors::invalid(format!(
-            "{} has the address {address}: choose another, or leave IpAddress out",
+            "{} has the address {address}: choose another, or omit IpAddress",
             holder.id
         )));
     }

@@ -50,7 +50,11 @@ fn errors_are_of_the_same_protocol() {
         assert_eq!((reply.status, element(&reply, "Code").as_str()), (400, code), "{message}");
         assert!(message.contains(part), "{message}");
     };
-    refused("Action=AssumeRole&Version=2011-06-15", "InvalidAction", "only GetCallerIdentity of STS");
+    refused(
+        "Action=AssumeRole&Version=2011-06-15",
+        "InvalidAction",
+        "only the STS operation GetCallerIdentity",
+    );
     refused("{}", "MissingAction", "X-Amz-Target");
     let large = "Content-Length: 1073741824\r\n\r\n";
     let reply = server.send(format!("POST / HTTP/1.1\r\nHost: localhost\r\n{FORM}{large}").as_bytes());

@@ -62,9 +62,9 @@ pub(super) enum ValueError {
     NotPem,
     #[error("is no unencrypted private key")]
     NotPrivateKey,
-    #[error("is damaged, or of an algorithm that KMS lacks")]
+    #[error("is damaged, or uses an algorithm that KMS doesn't support")]
     UnreadablePrivateKey,
-    #[error("has a size or a curve that KMS lacks")]
+    #[error("has a size or a curve that KMS doesn't support")]
     UnsupportedSizeOrCurve,
     #[error("is a key of {actual}, not of {expected}")]
     WrongSpec { actual: KeySpec, expected: KeySpec },

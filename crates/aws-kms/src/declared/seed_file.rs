@@ -345,7 +345,7 @@ fn read_alias_name(node: &Node, warnings: &mut Warnings) -> Result<String, SeedE
         }
 
         if suffix == written {
-            warnings.add(node, "AliasName lacks alias/ at its start, which is added".to_owned());
+            warnings.add(node, "AliasName doesn't begin with alias/, so that prefix is added".to_owned());
         }
         parse_text(&ALIAS, &format!("alias/{suffix}"))
     })

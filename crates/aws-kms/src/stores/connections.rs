@@ -270,7 +270,7 @@ fn cluster_unavailable() -> Exception {
 
 /// Logs an error from a customer's cluster, and converts it to a key store's `ConnectionErrorCode`.
 fn connection_error(error: &Error) -> ConnectionError {
-    tracing::warn!("a cluster refused KMS: {error}");
+    tracing::warn!("a cluster rejected a request from KMS: {error}");
     match error.code {
         ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LEN_RANGE => ConnectionError::InvalidCredentials,
         ReturnCode::PIN_LOCKED => ConnectionError::UserLockedOut,

@@ -307,7 +307,7 @@ impl Kms {
             ConnectionState::Connected | ConnectionState::Connecting => return Ok(json!({})),
             ConnectionState::Failed | ConnectionState::Disconnecting => {
                 return Err(errors::store_invalid_state(format!(
-                    "The key store is in the state {}: call DisconnectCustomKeyStore, correct the cause, and \
+                    "The key store is in the state {}: call DisconnectCustomKeyStore, fix the cause, and \
                      connect again.",
                     store.state
                 )));

@@ -126,7 +126,7 @@ fn read_response(response: Response<Body>) -> Result<Value, ProxyError> {
     let name = body["errorName"].as_str().unwrap_or_default();
     let message = body["errorMessage"].as_str().unwrap_or_default();
     // KMS doesn't pass the proxy's message on to its callers, so the log is the only place to find it.
-    tracing::info!(status, "the proxy answers {}: {}", quoted(name), quoted(message));
+    tracing::info!(status, "the proxy responds with {}: {}", quoted(name), quoted(message));
     Err(name.parse().map_or(ProxyError::Invalid, ProxyError::Refused))
 }
 

@@ -296,8 +296,8 @@ fn check_parameters(algorithm: &str, aad: &Blob, data_len: usize) -> Result<(), 
 fn cluster_error(error: Error) -> XksError {
     if matches!(error.code, ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LOCKED) {
         tracing::error!(
-            "the XKS proxy can't log in to its cluster: {error}. Correct the password in the section [xks], \
-             and restart the daemon; or give the user that password."
+            "the XKS proxy can't log in to its cluster: {error}. Fix the password in the section [xks], and \
+             restart the daemon; or give the user that password."
         );
     } else {
         tracing::warn!("a call of the XKS proxy failed: {error}");

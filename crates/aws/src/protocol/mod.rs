@@ -44,7 +44,7 @@ pub enum EncodeError {
     #[error("The response can't be encoded: {0}.")]
     Cbor(ciborium::ser::Error<io::Error>),
     /// The query protocol has no serializer, because STS builds its own XML.
-    #[error("The response can't be encoded: only STS answers in XML.")]
+    #[error("The response can't be encoded: only STS responds in XML.")]
     Query,
 }
 
@@ -182,7 +182,8 @@ fn query_operation(request: &HttpRequest<'_>) -> Result<String, Exception> {
         }
     }
 
-    let message = "The request has no Action, as calls of STS have, nor a header X-Amz-Target, as calls of the other APIs have.";
+    let message = "The request has neither an Action, which STS calls need, nor an X-Amz-Target header, \
+        which calls to the other APIs need.";
     Err(Exception::new(400, "MissingAction", message))
 }
 

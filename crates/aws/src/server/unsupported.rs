@@ -45,7 +45,8 @@ pub(super) fn reject(
     }
 
     let exception = Exception::unknown_operation(format!(
-        "The call is for {}, a service that Strongroom lacks. This endpoint serves {} and sts. {hint}",
+        "The call is for {}, a service that Strongroom doesn't provide. This endpoint serves {} and sts. \
+         {hint}",
         quoted(&service),
         scopes.join(", "),
     ));

@@ -97,7 +97,7 @@ impl Client {
             }
             // The fault plan may have caused this timeout, so the call fails as if its request had timed out.
             Err(_) if (is_under_plan || context.fault.is_some()) && self.has_timed_out(started) => {
-                Some(Error::new(ReturnCode::DEVICE_ERROR, "the node didn't answer in time"))
+                Some(Error::new(ReturnCode::DEVICE_ERROR, "the node didn't respond in time"))
             }
             // The notification failed for another reason, such as an unreachable node. Let the call proceed,
             // so that the application gets the result of the call's own request.

@@ -127,7 +127,7 @@ impl Client {
                 }
             }),
             Err(error) => {
-                self.log.write(Level::Warn, format_args!("no node could be told about the logout: {error}"));
+                self.log.write(Level::Warn, format_args!("the logout didn't reach any node: {error}"));
             }
         }
     }

@@ -65,7 +65,7 @@ pub(super) enum FileError {
 /// A mistake in one `[[cluster]]` table.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ClusterError {
-    #[error("an earlier cluster has this name; rename or remove one")]
+    #[error("an earlier cluster has the same name; rename or remove one of them")]
     DuplicateName,
     #[error(
         "it has no nodes; add at least one, as \"unix:/path/of/socket\" in `nodes` or as \
@@ -73,15 +73,16 @@ pub(super) enum ClusterError {
     )]
     NoNodes,
     /// Holds the configured value of `spin_us`, in microseconds.
-    #[error("spin_us is {0}; it may be 0 to {max}", max = MAX_SPIN_US)]
+    #[error("spin_us is {0}; it must be between 0 and {max}", max = MAX_SPIN_US)]
     SpinTooLong(u64),
     #[error("client_cert and client_key belong together: set both or neither")]
     IncompleteClientCertificate,
     #[error(
-        "it has servers, but no ca_file: set ca_file to the certificate of the CA that signed the cluster's"
+        "it has servers, but no ca_file: set ca_file to the certificate of the CA that signed the cluster's \
+         certificate"
     )]
     NoCaFile,
-    #[error("{0}; correct ca_file, client_cert or client_key")]
+    #[error("{0}; check ca_file, client_cert or client_key")]
     Tls(#[from] TlsError),
     #[error(transparent)]
     Endpoint(#[from] ParseEndpointError),

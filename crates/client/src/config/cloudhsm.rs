@@ -31,7 +31,7 @@ pub(super) enum FileError<'a> {
     Syntax { error: ParseError, tool: &'a str },
     #[error("\"clusters\" is empty; `{tool}` adds one")]
     NoCluster { tool: &'a str },
-    #[error("\"clusters\" has {name:?} twice; remove one with `{tool} remove-cluster`")]
+    #[error("\"clusters\" lists {name:?} twice; remove one with `{tool} remove-cluster`")]
     DuplicateCluster { name: String, tool: &'a str },
     #[error("cluster {name:?}: {error}")]
     Cluster { name: String, error: ClusterError<'a> },
@@ -40,11 +40,11 @@ pub(super) enum FileError<'a> {
 /// A mistake in one entry of `"clusters"`.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ClusterError<'a> {
-    #[error("\"servers\" has none that is enabled; `{tool} -a ADDRESS` adds one")]
+    #[error("\"servers\" has no enabled server; `{tool} -a ADDRESS` adds one")]
     NoServer { tool: &'a str },
     #[error(
-        "\"hsm_ca_file\" is missing: set it to the certificate of the CA that signed the cluster's, with \
-         `{tool} --hsm-ca-cert FILE`"
+        "\"hsm_ca_file\" is missing: set it to the certificate of the CA that signed the cluster's \
+         certificate, with `{tool} --hsm-ca-cert FILE`"
     )]
     NoCaFile { tool: &'a str },
     #[error("\"hsm_ca_file\": {0}")]
@@ -53,7 +53,10 @@ pub(super) enum ClusterError<'a> {
     IncompleteClientCertificate { certificate_setting: &'static str, key_setting: &'static str },
     #[error(transparent)]
     RelativePath(#[from] RelativePathError),
-    #[error("{error}; `{tool} --hsm-ca-cert FILE`, --server-client-cert-file and -key-file set others")]
+    #[error(
+        "{error}; to use other files, run `{tool}` with --hsm-ca-cert, --server-client-cert-file or \
+         --server-client-key-file"
+    )]
     Tls { error: TlsError, tool: &'a str },
 }
 

@@ -25,8 +25,8 @@ pub enum ConfigError {
     /// The program is installed under the name of one of AWS's programs, and the configuration file of AWS's
     /// program is missing or has no HSM address.
     #[error(
-        "{} names no HSM: run `{tool} -a ADDRESS`, or start the program with `strongroom run --profile cloudhsm` \
-         and without sudo, which drops the run's variables",
+        "{} lists no HSM: run `{tool} -a ADDRESS`, or start the program with `strongroom run --profile \
+         cloudhsm` and without sudo, which drops the run's variables",
         path.display()
     )]
     NoAddress {

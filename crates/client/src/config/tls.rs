@@ -39,8 +39,9 @@ impl Tls {
         let anchors = trust_store(&files.ca)?;
         if anchors.len() > MAX_TRUSTED_CAS {
             let reason = format!(
-                "it has more than {MAX_TRUSTED_CAS} certificates, like a system's trust store. A node's host name isn't \
-                 checked, so any customer of these CAs could pose as a node: name only the cluster's customerCA.crt"
+                "it has more than {MAX_TRUSTED_CAS} certificates, like a system's trust store. A node's \
+                 host name isn't checked, so any customer of these CAs could pose as a node: specify only \
+                 the cluster's customerCA.crt"
             );
             return Err(TlsError::Invalid { file: files.ca, reason });
         }

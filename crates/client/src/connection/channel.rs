@@ -274,7 +274,8 @@ fn explain_handshake_error(error: HandshakeError) -> io::Error {
     let message = match error {
         HandshakeError::Io(error) => return error,
         HandshakeError::Rejected(reason) => format!(
-            "the node isn't trusted: it {reason}; ca_file must name the CA that signed the cluster's certificate"
+            "the node isn't trusted: it {reason}; ca_file must contain the certificate of the CA that \
+             signed the cluster's certificate"
         ),
         HandshakeError::RejectedByPeer(reason) => format!("the node {reason}"),
     };

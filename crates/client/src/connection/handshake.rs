@@ -127,7 +127,7 @@ fn read_response<'a>(
         Ok(Some(body)) => Ok(body),
         Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(io::Error::new(
             io::ErrorKind::TimedOut,
-            "the node accepts connections but doesn't answer; it may be stopped",
+            "the node accepts connections but doesn't respond; it may be stopped",
         )),
         Err(error) => Err(explain_if_closed(error)),
     }
@@ -146,7 +146,8 @@ fn is_closed(error: &io::Error) -> bool {
 fn closed_early_error() -> io::Error {
     io::Error::new(
         io::ErrorKind::ConnectionRefused,
-        "the node closed the connection at once: it has too many connections, or module and daemon have different versions",
+        "the node closed the connection immediately: it has too many connections, or the module and the \
+         daemon have different versions",
     )
 }
 

@@ -315,7 +315,8 @@ fn malformed_reply_error(node: NodeId, error: &io::Error) -> SendError {
 }
 
 fn wrong_number_error(expected: u32, actual: u32) -> SendError {
-    let message = format!("the node answered request {actual} of the connection instead of {expected}");
+    let message =
+        format!("the node responded to request {actual} on this connection instead of request {expected}");
     SendError::OutcomeUnknown(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
@@ -323,7 +324,7 @@ fn wrong_number_error(expected: u32, actual: u32) -> SendError {
 fn normalize_write_error(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::WouldBlock => {
-            io::Error::new(io::ErrorKind::TimedOut, "the node doesn't read requests")
+            io::Error::new(io::ErrorKind::TimedOut, "the node isn't reading requests")
         }
         _ => error,
     }

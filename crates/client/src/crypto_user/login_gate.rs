@@ -94,7 +94,7 @@ impl LoginGate {
 }
 
 fn already_rejected_error() -> Error {
-    let message = "the cluster has refused the password, which isn't retried, to avoid locking the user";
+    let message = "the cluster rejected the password; the login isn't retried, to avoid locking the user";
     Error::new(ReturnCode::PIN_INCORRECT, message)
 }
 

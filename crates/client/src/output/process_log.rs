@@ -165,7 +165,7 @@ pub fn write(level: Level, message: fmt::Arguments<'_>) {
     if let Some(error) = LOG.append(&path, &line) {
         let path = path.display();
         report_to_user(format_args!(
-            "the log can't be written to {path}: {error}. Set STRONGROOM_LOG_FILE to a file that can be written"
+            "the log can't be written to {path}: {error}. Set STRONGROOM_LOG_FILE to a writable file"
         ));
     }
 }

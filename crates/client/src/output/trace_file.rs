@@ -54,7 +54,8 @@ pub fn write(record: &CallRecord) {
     if let Some(error) = RECORDING.append(path, &(line + "\n")) {
         let path = path.display();
         process_log::report_to_user(format_args!(
-            "STRONGROOM_TRACE: calls can't be recorded in {path}: {error}. Name a file that can be written"
+            "STRONGROOM_TRACE: calls can't be recorded in {path}: {error}. Set the variable to a writable \
+             file"
         ));
     }
 

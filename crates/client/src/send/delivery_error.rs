@@ -102,7 +102,8 @@ impl Client {
 pub(super) fn outcome_unknown_error(node: &NodePool, error: &io::Error) -> Error {
     let message = if error.kind() == io::ErrorKind::TimedOut {
         format!(
-            "{node} didn't answer within call_timeout_ms (client.toml); it is unknown whether the request was carried out"
+            "{node} didn't respond within call_timeout_ms (client.toml); it is unknown whether the request \
+             was carried out"
         )
     } else {
         format!(

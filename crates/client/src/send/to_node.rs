@@ -140,7 +140,7 @@ impl Client {
         if failure.is_timeout() {
             let was_healthy = node_pool.record_timeout(self.now_ms());
             if was_healthy {
-                self.log.write(Level::Info, format_args!("{node_pool} doesn't answer in time"));
+                self.log.write(Level::Info, format_args!("{node_pool} doesn't respond in time"));
             }
         } else if let SendError::Disconnected(error) = failure {
             let was_healthy = node_pool.record_failure(self.now_ms());

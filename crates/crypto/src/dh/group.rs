@@ -64,7 +64,7 @@ impl Group {
             && self.prime.sub_u64(1)?.modulo(subprime)?.bits() == 0
             && self.base.mod_exp(subprime, &self.prime)?.is_one();
         if !is_order_of_base {
-            let problem = "has a subprime that isn't the order of its base, or has less than 160 bits";
+            let problem = "has a subprime that isn't the order of its base, or has fewer than 160 bits";
             return Err(invalid_group(error_code, problem));
         }
         if self.key_type != KeyType::Dsa {

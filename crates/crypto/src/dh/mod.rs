@@ -58,7 +58,7 @@ impl DhPrivate {
         if value.bits() == 0 || value >= *limit {
             return Err(Error::new(
                 ReturnCode::ATTRIBUTE_VALUE_INVALID,
-                "a private value of Diffie-Hellman must be more than 0 and less than the order of the group",
+                "a Diffie-Hellman private value must be more than 0 and less than the order of the group",
             ));
         }
         Ok(Self { group: Arc::new(group), value: Arc::new(value) })
@@ -115,7 +115,7 @@ impl DhPublic {
         if !group.is_valid_public_value(&value)? {
             return Err(Error::new(
                 ReturnCode::ATTRIBUTE_VALUE_INVALID,
-                "a public value of Diffie-Hellman must be from 2 to p - 2, and in the subgroup",
+                "a Diffie-Hellman public value must be from 2 to p - 2, and in the subgroup",
             ));
         }
         Ok(Self { group: Arc::new(group), value: Arc::new(value) })
@@ -139,7 +139,8 @@ pub(crate) fn parse_value(attributes: &Attributes) -> Result<Number> {
 
 fn invalid_peer_value() -> Error {
     bad_params(
-        "the peer's public value isn't one of this group: it must be from 2 to p - 2, and in the subgroup",
+        "the peer's public value doesn't belong to this group: it must be from 2 to p - 2, and in the \
+         subgroup",
     )
 }
 

@@ -199,7 +199,7 @@ fn decode_ec(info: &PrivateKeyInfoRef<'_>) -> Result<Decoded> {
     // Curves are statics, so equal curves have the same address.
     if key.curve.is_some() && !Curve::from_parameters(key.curve).is_ok_and(|inner| std::ptr::eq(inner, curve))
     {
-        return Err(invalid_key("the key names two elliptic curves"));
+        return Err(invalid_key("the key specifies two different elliptic curves"));
     }
 
     // The round trip through `EcPrivate` pads the value to the length of the curve's order.

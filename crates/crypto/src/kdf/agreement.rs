@@ -81,7 +81,8 @@ fn x942(z: &[u8], other_info: &[u8], len: usize) -> Result<Blob> {
     check_len(len)?;
     let offset = counter_offset(other_info).ok_or_else(|| {
         bad_params(
-            "the other info isn't one of X9.42: a SEQUENCE that begins with a SEQUENCE of an OID and 4 bytes",
+            "the other info isn't in X9.42's format: a SEQUENCE that begins with a SEQUENCE of an OID and 4 \
+             bytes",
         )
     })?;
 

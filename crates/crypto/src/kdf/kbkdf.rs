@@ -62,7 +62,7 @@ fn check_fields(mode: Algorithm, params: &Kbkdf) -> Result<()> {
     };
     if !has_one_iteration_variable || lengths > 1 {
         return Err(invalid_params(
-            "its iteration variable must be there once, a counter and a length at most once",
+            "the iteration variable must appear exactly once, and a counter and a length at most once",
         ));
     }
 
@@ -117,7 +117,7 @@ impl<'a> PrfInput<'a> {
                 KbkdfField::Iteration => Part::Iteration,
                 KbkdfField::Counter(format) => {
                     if encode_number(*format, block_count as u64).is_none() {
-                        return Err(output_too_long("the counter is too narrow for that much key"));
+                        return Err(output_too_long("the counter is too narrow for that much key material"));
                     }
                     Part::Counter(*format)
                 }
@@ -216,9 +216,9 @@ fn encode_number(format: NumberFormat, number: u64) -> Option<Blob> {
 }
 
 fn invalid_params(problem: &str) -> Error {
-    Error::new(ReturnCode::MECHANISM_PARAM_INVALID, format!("the derivation of SP 800-108: {problem}"))
+    Error::new(ReturnCode::MECHANISM_PARAM_INVALID, format!("SP 800-108 key derivation: {problem}"))
 }
 
 fn output_too_long(problem: &str) -> Error {
-    Error::new(ReturnCode::KEY_SIZE_RANGE, format!("the derivation of SP 800-108: {problem}"))
+    Error::new(ReturnCode::KEY_SIZE_RANGE, format!("SP 800-108 key derivation: {problem}"))
 }

@@ -120,9 +120,11 @@ fn other_key<'a>(request: &DerivationRequest<'a>, index: usize) -> Result<&'a [u
         Some(Key::Secret(key)) => Ok(&key.value),
         Some(key) => Err(Error::new(
             ReturnCode::KEY_TYPE_INCONSISTENT,
-            format!("{key:?} has no value that goes into a derivation"),
+            format!("{key:?} has no value that a derivation can use"),
         )),
-        None => Err(Error::new(ReturnCode::KEY_HANDLE_INVALID, "a key that the parameters name is missing")),
+        None => {
+            Err(Error::new(ReturnCode::KEY_HANDLE_INVALID, "a key that the parameters refer to is missing"))
+        }
     }
 }
 
@@ -148,7 +150,7 @@ fn counter_blocks(block_len: usize, len: usize, mut fill: impl FnMut(u32, &mut [
 /// Returns `len` if it's in the range 1 to `max_len`, and fails with `KEY_SIZE_RANGE` otherwise.
 fn validated_len(len: usize, max_len: usize) -> Result<usize> {
     if !(1..=max_len).contains(&len) {
-        let message = format!("this gives 1 to {max_len} bytes, not {len}");
+        let message = format!("this derivation yields 1 to {max_len} bytes, not {len}");
         return Err(Error::new(ReturnCode::KEY_SIZE_RANGE, message));
     }
     Ok(len)
@@ -159,7 +161,7 @@ fn check_fixed_len(requested_len: Option<usize>, output_len: usize) -> Result<()
     if let Some(len) = requested_len
         && len != output_len
     {
-        let message = format!("this gives {output_len} bytes, not {len}");
+        let message = format!("this derivation yields {output_len} bytes, not {len}");
         return Err(Error::new(ReturnCode::KEY_SIZE_RANGE, message));
     }
     Ok(())

@@ -58,7 +58,9 @@ pub(super) fn xor(base: &[u8], data: &[u8], request: &DerivationRequest<'_>) -> 
 pub(super) fn extract(base: &[u8], first_bit: u64, request: &DerivationRequest<'_>) -> Result<Blob> {
     let bits = 8 * base.len() as u64;
     if first_bit >= bits {
-        return Err(bad_params(format!("the key has {bits} bits, so that none can begin at {first_bit}")));
+        return Err(bad_params(format!(
+            "the key has {bits} bits, so a new key can't begin at bit {first_bit}"
+        )));
     }
     let len = validated_len(request.len.ok_or_else(missing_len)?, base.len())?;
     check_base_key_bytes(request, len, base.len())?;

@@ -83,7 +83,7 @@ fn hkdf_extraction_reports_the_requested_length() {
 
     let error = derived(MechanismType::HKDF_DERIVE, Params::Hkdf(hkdf), b"key", Some(16)).unwrap_err();
     assert_eq!(error.code, ReturnCode::KEY_SIZE_RANGE);
-    assert!(error.to_string().contains("this gives 32 bytes, not 16"), "{error}");
+    assert!(error.to_string().contains("this derivation yields 32 bytes, not 16"), "{error}");
 }
 
 /// RFC 6070 and RFC 7914 section 11.

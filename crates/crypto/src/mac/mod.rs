@@ -252,7 +252,7 @@ fn full_mac_len(spec: &MechanismSpec) -> Result<usize> {
 /// Starts a GMAC (NIST SP 800-38D), which is GCM with the whole message as additional data.
 fn start_gmac(key: &[u8], iv: &[u8], aad: &[u8], tag_bits: u8) -> Result<MacStream> {
     if !aad.is_empty() {
-        return Err(bad_params("GMAC takes no additional data beside what it signs"));
+        return Err(bad_params("GMAC takes no additional data besides the data that it signs"));
     }
     if !(1..=MAX_IV).contains(&iv.len()) || !(32..=128).contains(&tag_bits) || !tag_bits.is_multiple_of(8) {
         return Err(bad_params("GMAC takes an IV of 1 to 1,024 bytes and a tag of 32 to 128 bits"));

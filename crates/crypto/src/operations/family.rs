@@ -336,5 +336,5 @@ pub(crate) fn bad_params(message: impl Into<String>) -> Error {
 
 /// Returns a `MECHANISM_PARAM_INVALID` error with a generic message, for the mechanism called `name`.
 pub(crate) fn wrong_params(name: &str) -> Error {
-    bad_params(format!("{name} takes other parameters"))
+    bad_params(format!("{name} takes different parameters"))
 }

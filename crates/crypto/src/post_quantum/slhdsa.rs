@@ -99,11 +99,11 @@ impl fmt::Debug for SlhDsaPublic {
 impl SlhDsaPrivate {
     pub(crate) fn from_attributes(attributes: &Attributes) -> Result<Self> {
         if attributes.contains(AttributeType::SEED) {
-            return Err(Error::new(ReturnCode::TEMPLATE_INCONSISTENT, "a key of SLH-DSA has no CKA_SEED"));
+            return Err(Error::new(ReturnCode::TEMPLATE_INCONSISTENT, "an SLH-DSA key has no CKA_SEED"));
         }
 
         let value = attributes.bytes(AttributeType::VALUE).ok_or_else(|| {
-            Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "a private key of SLH-DSA needs CKA_VALUE")
+            Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "an SLH-DSA private key needs CKA_VALUE")
         })?;
         Self::new(parameter_set::from_attributes(attributes)?, value)
     }

@@ -80,7 +80,7 @@ fn decrypt_pkcs1(key: &RsaPrivate, ciphertext: &[u8], allowed_lens: &[usize]) ->
     if fitting_lens.is_empty() && !allowed_lens.is_empty() {
         return Err(Error::new(
             ReturnCode::ENCRYPTED_DATA_LEN_RANGE,
-            format!("the ciphertext has room for {max_len} bytes, less than are wanted"),
+            format!("the ciphertext has room for only {max_len} bytes, fewer than were requested"),
         ));
     }
 

@@ -70,7 +70,10 @@ fn modulus_bits(template: &Attributes) -> Result<u32> {
         Ok(bits) if (min_bits..=MAX_BITS).contains(&bits) && bits.is_multiple_of(2) => Ok(bits),
         _ => Err(Error::new(
             ReturnCode::KEY_SIZE_RANGE,
-            format!("an RSA modulus has an even number of {min_bits} to {MAX_BITS} bits, not {requested}"),
+            format!(
+                "an RSA modulus must have an even number of bits from {min_bits} to {MAX_BITS}, not \
+                 {requested}"
+            ),
         )),
     }
 }

@@ -91,7 +91,8 @@ fn encode_block(key: &RsaPublic, spec: &MechanismSpec, params: &Params, input: I
     if payload.last() != Some(&TRAILER_END) {
         return Err(Error::new(
             ReturnCode::DATA_INVALID,
-            "what ANSI X9.31 signs ends in a trailer: the hash's number, and CC; the application puts it there",
+            "the data for ANSI X9.31 must end in a trailer that the application adds: the hash's number, \
+             then the byte CC",
         ));
     }
 

@@ -147,8 +147,8 @@ impl KeyStream {
                 Nonce::Original(nonce_array(&nonce[16..])?)
             }
             _ => {
-                let message =
-                    "ChaCha20 takes a nonce of 96 bits with a counter of 32, or of 64 or 192 with one of 64";
+                let message = "ChaCha20 takes a 96-bit nonce with a 32-bit counter, or a 64-bit or 192-bit \
+                    nonce with a 64-bit counter";
                 return Err(bad_params(message));
             }
         };
@@ -258,7 +258,7 @@ fn word(bytes: &[u8], index: usize) -> u32 {
 }
 
 fn nonce_array<const N: usize>(bytes: &[u8]) -> Result<[u8; N]> {
-    bytes.try_into().map_err(|_| bad_params("the nonce of ChaCha20 has another length"))
+    bytes.try_into().map_err(|_| bad_params("the ChaCha20 nonce has the wrong length"))
 }
 
 fn counter_exhausted(kind: StreamKind) -> Error {

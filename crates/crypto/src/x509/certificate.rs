@@ -35,14 +35,14 @@ impl Certificate {
     pub fn from_der(der: &[u8]) -> Result<Self> {
         if der.len() > MAX_CERTIFICATE_LEN {
             return Err(invalid(format!(
-                "has {} bytes, and a certificate no more than {MAX_CERTIFICATE_LEN}",
+                "has {} bytes, but a certificate can have at most {MAX_CERTIFICATE_LEN}",
                 der.len()
             )));
         }
 
         let parsed = x509_cert::Certificate::from_der(der).map_err(malformed)?;
         if parsed.signature_algorithm() != parsed.tbs_certificate().signature() {
-            return Err(invalid("names two algorithms for its signature"));
+            return Err(invalid("specifies two different signature algorithms"));
         }
         let signed_bytes = extract_signed_bytes(der).map_err(malformed)?;
 

@@ -112,7 +112,7 @@ pub(super) fn apply_key_template(
         if template.get(attribute).is_some_and(|requested| requested != value) {
             return Err(Error::new(
                 ReturnCode::TEMPLATE_INCONSISTENT,
-                format!("{attribute} has another value in the key's {key_template}"),
+                format!("{attribute} has a different value in the key's {key_template}"),
             ));
         }
     }

@@ -125,7 +125,7 @@ impl Caller<'_> {
             self.end_operation(id);
             return Err(Error::new(
                 ReturnCode::DATA_LEN_RANGE,
-                "the profile doesn't allow so much data in one call",
+                "the profile doesn't allow this much data in one call",
             ));
         }
 

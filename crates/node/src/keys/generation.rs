@@ -288,7 +288,7 @@ fn fixed_len(spec: &MechanismSpec, key_type: KeyType) -> Option<usize> {
 fn check_key_type(template: &Attributes, mechanism: &Mechanism, key_type: KeyType) -> Result<()> {
     if template.ulong(A::KEY_TYPE).is_some_and(|requested| requested != key_type.to_ck()) {
         let message = format!(
-            "{} generates keys of type {key_type:?}, but the template has another CKA_KEY_TYPE: leave it out",
+            "{} generates keys of type {key_type:?}, but the template has a different CKA_KEY_TYPE: omit it",
             mechanism.kind
         );
         return Err(Error::new(ReturnCode::TEMPLATE_INCONSISTENT, message));

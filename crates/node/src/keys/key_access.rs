@@ -98,7 +98,7 @@ impl Caller<'_> {
         // usage on the public key, which inherits it.
         let derives_public_key = spec.algorithm == Algorithm::PublicFromPrivate;
         if !derives_public_key && !object.is(usage) {
-            let message = format!("the key can't be used for this, because its {usage} is false");
+            let message = format!("the key can't be used for this operation, because its {usage} is false");
             return Err(Error::new(ReturnCode::KEY_FUNCTION_NOT_PERMITTED, message));
         }
 
@@ -159,7 +159,7 @@ impl Caller<'_> {
         if self.profile_settings.is_strict() && spec.algorithm == Algorithm::RsaX509 {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
-                "under the profile `strict` a key must list CKM_RSA_X_509 among its CKA_ALLOWED_MECHANISMS",
+                "with the `strict` profile, a key must list CKM_RSA_X_509 among its CKA_ALLOWED_MECHANISMS",
             ));
         }
         Ok(())

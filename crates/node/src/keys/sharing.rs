@@ -112,7 +112,7 @@ impl Caller<'_> {
         for (position, user) in acl.share_with.iter().enumerate() {
             check_sharee(&replica, owner, user)?;
             if acl.share_with[..position].contains(user) {
-                let message = format!("{user} is named twice in the list of users to share the key with");
+                let message = format!("{user} appears twice in the list of users to share the key with");
                 return Err(bad_arguments(message));
             }
         }
@@ -269,7 +269,7 @@ fn acl_without_user(key: &StoredObject, user: &UserName) -> Result<KeyAcl> {
     if !has_enough_approvers(&acl) {
         return Err(Error::new(
             ReturnCode::ACTION_PROHIBITED,
-            "too few users could approve operations of the key: share it with another crypto user first",
+            "too few users could approve operations with the key: share it with another crypto user first",
         ));
     }
     Ok(acl)

@@ -53,7 +53,8 @@ impl Caller<'_> {
         {
             return Err(Error::new(
                 ReturnCode::KEY_SIZE_RANGE,
-                "under the profile cloudhsm CKM_AES_KEY_WRAP takes keys of a multiple of 8 bytes only",
+                "with the `cloudhsm` profile, CKM_AES_KEY_WRAP only takes keys whose length is a multiple \
+                 of 8 bytes",
             ));
         }
 
@@ -174,7 +175,7 @@ impl Caller<'_> {
         if self.profile_settings.is_strict() && crypto::from_pkcs8(plaintext).is_ok() {
             return Err(Error::new(
                 ReturnCode::WRAPPED_KEY_INVALID,
-                "the template is that of a secret key, but the wrapped key is a private key",
+                "the template describes a secret key, but the wrapped key is a private key",
             ));
         }
         Ok(())
@@ -236,7 +237,7 @@ fn private_key_values(pkcs8: &[u8], key_type: KeyType, is_softhsm: bool) -> Resu
     let expected_type = if is_softhsm { real_key_type(key_type, &values) } else { key_type };
     if actual_type != expected_type {
         let message = format!(
-            "the template is that of a key of type {key_type:?}, but the wrapped key has another type"
+            "the template describes a key of type {key_type:?}, but the wrapped key has a different type"
         );
         return Err(Error::new(ReturnCode::WRAPPED_KEY_INVALID, message));
     }

@@ -134,8 +134,8 @@ impl Challenges {
         used.retain(|_, evict_at| *evict_at > now);
         if used.len() >= MAX_USED_CHALLENGES {
             let message = format!(
-                "{MAX_USED_CHALLENGES} challenges were answered in the last {MAX_CHALLENGE_AGE_SECONDS} seconds: \
-                 try again later"
+                "{MAX_USED_CHALLENGES} challenges were used in the last {MAX_CHALLENGE_AGE_SECONDS} \
+                 seconds: try again later"
             );
             return Err(Error::new(ReturnCode::DEVICE_MEMORY, message));
         }

@@ -59,8 +59,8 @@ pub(super) fn expired() -> Error {
 /// Returns the error for a token of this cluster that no longer exists. The message lists all possible
 /// causes, because the cluster keeps no trace of deleted tokens.
 pub(super) fn deleted() -> Error {
-    let cause =
-        "the quorum token was used already, or a deletion, a logout, a new password or a restart ended it";
+    let cause = "the quorum token was already used, or was invalidated by a deletion, a logout, a password \
+        change or a restart";
     Error::new(REJECTED, format!("{cause}: {GET_ANOTHER}"))
 }
 

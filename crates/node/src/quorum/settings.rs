@@ -30,7 +30,8 @@ impl Caller<'_> {
     pub(crate) fn set_quorum_value(&self, service: Service, value: u8) -> Result<Response> {
         if service.is_for_a_key() {
             let message = format!(
-                "{service} has no quorum value, because each key has its own: name user, quorum or cluster"
+                "{service} has no quorum value, because each key has its own: specify user, quorum or \
+                 cluster"
             );
             return Err(Error::new(ReturnCode::ARGUMENTS_BAD, message));
         }

@@ -77,10 +77,12 @@ impl Caller<'_> {
         let message = match key {
             None if !service.is_for_a_key() => return Ok(()),
             None => {
-                format!("a quorum token for {service} needs a key: name it with `--filter key-reference=...`")
+                format!(
+                    "a quorum token for {service} needs a key: specify it with `--filter key-reference=...`"
+                )
             }
             Some(_) if !service.is_for_a_key() => {
-                format!("a quorum token for {service} can't name a key: leave the key out")
+                format!("a quorum token for {service} doesn't take a key: omit the key")
             }
             Some(key) => {
                 let object = self.locate(key)?.object;

@@ -101,7 +101,7 @@ pub(crate) fn check_supported(subject: Subject) -> Result<()> {
         return Err(profile_settings.with_vendor_code(error, ReturnCode::FUNCTION_FAILED));
     }
 
-    let message = format!("the profile {} has no {}", profile_settings.profile, subject.describe());
+    let message = format!("the {} profile supports no {}", profile_settings.profile, subject.describe());
     let vendor_code = if class == ObjectClass::Data { ReturnCode::TEMPLATE_INCOMPLETE } else { code };
     Err(profile_settings.with_vendor_code(Quirk::VendorTemplates.refusal(code, message), vendor_code))
 }
@@ -116,7 +116,7 @@ fn check_attribute(subject: Subject, origin: Origin, attribute: A, value: &Value
         Supply::Same => check_shape(attribute, value),
         Supply::Default if cell.is_default(value) => Ok(()),
         Supply::Default => Err(non_default_value(subject, origin, attribute, cell)),
-        Supply::Never => Err(read_only(attribute, "is set by the token: leave it out")),
+        Supply::Never => Err(read_only(attribute, "is set by the token: omit it")),
         Supply::Unsupported => Err(unsupported_attribute(attribute, subject)),
     }
 }
@@ -163,7 +163,7 @@ fn check_matches_material(
         let must_match = cell(subject.profile_settings, attribute, subject.class, subject.key_type, origin)
             .is_some_and(|cell| cell.supply == Supply::Same);
         if must_match && material.get(attribute).is_some_and(|actual| actual != value) {
-            return Err(invalid_value(attribute, "doesn't match the rest of the object: leave it out"));
+            return Err(invalid_value(attribute, "doesn't match the rest of the object: omit it"));
         }
     }
     Ok(())
@@ -294,7 +294,7 @@ pub(super) fn is_empty(value: &Value) -> bool {
 fn unsupported_attribute(attribute: A, subject: Subject) -> Error {
     let profile = subject.profile_settings.profile;
     let kind = subject.describe();
-    let message = format!("the profile {profile} doesn't allow {attribute} in a template for a {kind}");
+    let message = format!("the {profile} profile doesn't allow {attribute} in a template for a {kind}");
 
     let error = Quirk::VendorTemplates.refusal(ReturnCode::TEMPLATE_INCONSISTENT, message);
     subject.profile_settings.with_vendor_code(error, ReturnCode::ATTRIBUTE_TYPE_INVALID)

@@ -181,7 +181,7 @@ fn check_fixed_attribute(subject: Subject, attribute: A, value: &Value) -> Resul
         return if is_empty(value) {
             Ok(Effect::Keep)
         } else {
-            Err(invalid_value(attribute, "isn't that of the key"))
+            Err(invalid_value(attribute, "doesn't match the key"))
         };
     }
 

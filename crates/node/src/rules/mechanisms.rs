@@ -105,7 +105,7 @@ impl Allowed {
         {
             let name = self.spec.name;
             let message = format!(
-                "{name} accepts at most {max} bytes in one call under the profile cloudhsm, not {len}"
+                "{name} accepts at most {max} bytes in one call with the `cloudhsm` profile, not {len}"
             );
             return Err(Quirk::DataLimits.refusal(ReturnCode::DATA_LEN_RANGE, message));
         }
@@ -185,7 +185,7 @@ fn unsupported_mechanism(profile_settings: ProfileSettings, kind: MechanismType,
     if is_allowed_with_options(profile_settings, non_fips, kind, purpose) {
         let error = mechanism_invalid(
             kind,
-            "the profile cloudhsm doesn't allow it in FIPS mode; create the cluster with `--mode NON_FIPS`",
+            "the `cloudhsm` profile doesn't allow it in FIPS mode; create the cluster with `--mode NON_FIPS`",
         );
 
         // For the following two uses, AWS's library doesn't return `CKR_MECHANISM_INVALID`.
@@ -209,17 +209,17 @@ fn unsupported_mechanism(profile_settings: ProfileSettings, kind: MechanismType,
             MechanismType::CLOUDHSM_AES_KEY_WRAP_ZERO_PAD
         };
         let message =
-            format!("CloudHSM lists {kind}, but refuses it: use {replacement} ({:#x})", replacement.0);
+            format!("CloudHSM lists {kind}, but rejects it: use {replacement} ({:#x})", replacement.0);
         return Quirk::Sdk3Wraps.refusal(ReturnCode::MECHANISM_INVALID, message);
     }
 
     if kind.spec().is_some_and(|spec| spec.purposes.contains(purpose)) {
         return mechanism_invalid(
             kind,
-            &format!("the profile {} doesn't allow it", profile_settings.profile),
+            &format!("the {} profile doesn't allow it", profile_settings.profile),
         );
     }
-    mechanism_invalid(kind, "it has other purposes")
+    mechanism_invalid(kind, "it's meant for other operations")
 }
 
 /// Returns whether the profile would allow a mechanism for a purpose if the cluster had other options.
@@ -233,7 +233,7 @@ fn is_allowed_with_options(
 }
 
 fn mechanism_invalid(kind: MechanismType, reason: &str) -> Error {
-    Error::new(ReturnCode::MECHANISM_INVALID, format!("{kind} can't be used for this: {reason}"))
+    Error::new(ReturnCode::MECHANISM_INVALID, format!("{kind} can't be used for this operation: {reason}"))
 }
 
 /// Restricts a row of the mechanism table to what a profile allows.

@@ -121,8 +121,9 @@ fn check_fips_secret_len(
         && profile_settings.has(Quirk::FipsStrength)
         && template.ulong(A::VALUE_LEN).is_some_and(|len| len < MIN_FIPS_SECRET_LEN)
     {
-        let message =
-            format!("in FIPS mode, CloudHSM generates no secret of fewer than {MIN_FIPS_SECRET_LEN} bytes");
+        let message = format!(
+            "in FIPS mode, CloudHSM doesn't generate secret keys of fewer than {MIN_FIPS_SECRET_LEN} bytes"
+        );
         return Err(Quirk::FipsStrength.refusal(ReturnCode::FUNCTION_FAILED, message));
     }
     Ok(())
@@ -141,7 +142,7 @@ fn defect_error(
         KeyDefect::Size => "keys or groups of this size",
         KeyDefect::Curve => "keys on this curve",
     };
-    let message = format!("the profile {} has no {description}", profile_settings.profile);
+    let message = format!("the {} profile doesn't support {description}", profile_settings.profile);
 
     let error = if profile_settings.has(Quirk::VendorSizes) {
         Quirk::VendorSizes.refusal(standard_code, message)

@@ -62,15 +62,15 @@ pub(super) fn check_new_object(origin: Origin, attributes: &Attributes) -> Resul
     // An unwrapped key must be sensitive. Otherwise a caller could read a key by wrapping it, and unwrapping
     // it as a readable key (docs/reference/attacks.md, A16 and A27).
     if origin == Origin::Unwrap && attributes.bool(A::SENSITIVE) == Some(false) {
-        return Err(inconsistent("under the profile `strict` unwrapped keys must have CKA_SENSITIVE"));
+        return Err(inconsistent("with the `strict` profile, unwrapped keys must have CKA_SENSITIVE"));
     }
 
     // A Poly1305 key may compute only one MAC, but unwrapping or deriving could create the same key again.
     let is_one_time_key = attributes.ulong(A::KEY_TYPE) == Some(KeyType::Poly1305.to_ck());
     if is_one_time_key && matches!(origin, Origin::Unwrap | Origin::Derive) {
         return Err(inconsistent(
-            "under the profile `strict` Poly1305 keys can't be unwrapped or derived, because two MACs with one \
-             key reveal it: generate the key",
+            "with the `strict` profile, Poly1305 keys can't be unwrapped or derived, because two MACs with \
+             one key reveal it: generate the key",
         ));
     }
     Ok(())
@@ -88,7 +88,7 @@ pub(crate) fn check_key_pair(public: &Attributes, private: &Attributes) -> Resul
             INCOMPATIBLE_WITH_WRAP.into_iter().find(|attribute| is_set(private, *attribute))
     {
         return Err(inconsistent(format!(
-            "under the profile `strict` a pair can't have CKA_WRAP in the public key and {conflict} in the \
+            "with the `strict` profile, a pair can't have CKA_WRAP in the public key and {conflict} in the \
              private key"
         )));
     }
@@ -114,13 +114,13 @@ fn check_conflicts(attributes: &Attributes) -> Result<()> {
     for (first, second) in conflicts() {
         if is_set(attributes, first) && is_set(attributes, second) {
             return Err(inconsistent(format!(
-                "under the profile `strict` a key can't have both {first} and {second}"
+                "with the `strict` profile, a key can't have both {first} and {second}"
             )));
         }
     }
 
     if is_set(attributes, A::WRAP) && attributes.bool(A::SENSITIVE) == Some(false) {
-        return Err(inconsistent("under the profile `strict` a key with CKA_WRAP must have CKA_SENSITIVE"));
+        return Err(inconsistent("with the `strict` profile, a key with CKA_WRAP must have CKA_SENSITIVE"));
     }
     Ok(())
 }
@@ -139,8 +139,8 @@ pub(crate) fn check_wrapping(wrapping: &Strength<'_>, target: &Strength<'_>) -> 
     if !is_random && !is_set(wrapping.attributes, A::TRUSTED) {
         return Err(Error::new(
             ReturnCode::KEY_FUNCTION_NOT_PERMITTED,
-            "under the profile `strict` only randomly generated keys can wrap: generate one, or have an officer \
-             mark this one as CKA_TRUSTED",
+            "with the `strict` profile, only randomly generated keys can wrap: generate one, or have an \
+             officer mark this one as CKA_TRUSTED",
         ));
     }
 
@@ -148,7 +148,7 @@ pub(crate) fn check_wrapping(wrapping: &Strength<'_>, target: &Strength<'_>) -> 
     let target_bits = target.bits();
     if wrapping_bits < target_bits {
         let message = format!(
-            "under the profile `strict` a key with a strength of {wrapping_bits} bits can't wrap one of \
+            "with the `strict` profile, a key with a strength of {wrapping_bits} bits can't wrap one of \
              {target_bits} bits"
         );
         return Err(Error::new(ReturnCode::WRAPPING_KEY_SIZE_RANGE, message));
@@ -171,7 +171,7 @@ fn is_password_based(key: &Attributes) -> bool {
 pub(crate) fn require_wrap_with_trusted(template: &mut Attributes) -> Result<()> {
     if template.bool(A::WRAP_WITH_TRUSTED) == Some(false) {
         return Err(inconsistent(
-            "under the profile `strict` keys that a trusted key unwraps must have CKA_WRAP_WITH_TRUSTED",
+            "with the `strict` profile, keys that a trusted key unwraps must have CKA_WRAP_WITH_TRUSTED",
         ));
     }
     template.set(A::WRAP_WITH_TRUSTED, true);

@@ -123,7 +123,7 @@ impl Drop for MemoryReservation {
 fn out_of_memory(limit: usize) -> Error {
     let message = format!(
         "the session objects and unfinished operations of this node's clients have reached their limit of \
-         {limit} bytes: destroy or end some"
+         {limit} bytes: destroy some objects, or finish some operations"
     );
     Error::new(ReturnCode::DEVICE_MEMORY, message)
 }

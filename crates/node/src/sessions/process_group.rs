@@ -242,7 +242,7 @@ impl ProcessGroup {
         let mut inner = self.inner.write();
         if inner.operations.len() >= limits::MAX_OPERATIONS {
             let message = format!(
-                "the client has reached its limit of {} multi-part operations on this node: end some",
+                "the client has reached its limit of {} multi-part operations on this node: finish some",
                 limits::MAX_OPERATIONS
             );
             return Err(Error::new(ReturnCode::DEVICE_MEMORY, message));

@@ -241,8 +241,8 @@ fn revoke_object_access(replica: &Replica, mut change: Change, name: &UserName) 
         acl.share_with.retain(|sharee| sharee != name);
         if !has_enough_approvers(&acl) {
             return Err(prohibited(format!(
-                "{name} can't be deleted: too few users could approve operations of key {handle}; share the key \
-                 with another user first"
+                "{name} can't be deleted: too few users could approve operations with key {handle}; share \
+                 the key with another user first"
             )));
         }
 

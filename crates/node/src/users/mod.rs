@@ -156,7 +156,7 @@ pub fn check_name(profile: Profile, name: &UserName) -> Result<()> {
     let is_plain = name.as_str().bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
     if profile == Profile::CloudHsm && !is_plain {
         let message = format!(
-            "the user name {name} is invalid: under the profile `cloudhsm` use only letters, digits and _"
+            "the user name {name} is invalid: with the `cloudhsm` profile, use only letters, digits and _"
         );
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, message));
     }

@@ -101,7 +101,7 @@ impl Caller<'_> {
         if self.node.profile() != Profile::Standard {
             return Err(Error::new(
                 ReturnCode::FUNCTION_NOT_SUPPORTED,
-                format!("{function} needs the profile `standard`: use `strongroom user` instead"),
+                format!("{function} needs the `standard` profile: use `strongroom user` instead"),
             ));
         }
         Ok(())

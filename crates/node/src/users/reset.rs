@@ -119,15 +119,15 @@ impl Replica {
         }
         format!(
             "there is no other officer, so only an earlier backup helps: run `strongroom cluster delete \
-             --cluster {cluster}`, whose last backup keeps the later keys, and then `strongroom backup restore \
-             --id ID --name {cluster}`"
+             --cluster {cluster}`, which makes a final backup that keeps any newer keys, and then \
+             `strongroom backup restore --id ID --name {cluster}`"
         )
     }
 
     /// Returns the reason why passwords can't be reset, or `None` if they can.
     fn reset_obstacle(&self) -> Option<&'static str> {
         let Some(policy) = self.policy().filter(|policy| policy.has_password_reset()) else {
-            return Some("the cluster was created to forbid that");
+            return Some("the cluster was created with password resets disabled");
         };
 
         let quorum_values = [policy.quorum.user, policy.quorum.quorum, policy.quorum.cluster];

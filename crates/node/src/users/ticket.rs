@@ -170,12 +170,12 @@ impl Principal {
         let principal = Self { machine: trailing_bytes.first_chunk().copied(), ..principal };
 
         if principal.process_group != hello.process_group {
-            return Err(invalid_ticket("was issued to another client"));
+            return Err(invalid_ticket("belongs to another client"));
         }
         // A replaced key may have leaked, so it's trusted only for the logins that were connected during its
         // replacement.
         if opened.is_from_previous_key && !keys.kept_logins.contains(&principal.id()) {
-            return Err(invalid_ticket("is from before the masking key was replaced"));
+            return Err(invalid_ticket("dates from before the masking key was replaced"));
         }
         if principal.has_expired(now) {
             return Err(invalid_ticket("has expired"));
@@ -185,7 +185,7 @@ impl Principal {
 }
 
 fn invalid_ticket(reason: &str) -> Error {
-    Error::new(ReturnCode::USER_NOT_LOGGED_IN, format!("the ticket {reason}: log in again"))
+    Error::new(ReturnCode::USER_NOT_LOGGED_IN, format!("the login {reason}: log in again"))
 }
 
 #[cfg(test)]

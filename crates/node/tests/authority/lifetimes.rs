@@ -160,7 +160,7 @@ fn each_cause_of_a_refused_token_has_its_own_message() {
     check(&mut cluster.officer("admin", 3), &data, "only the program that generated");
     check(&mut officer, &Blob::from([7; 80]), "another cluster");
     officer.with(vec![approved(&data, &["admin", "olga"])], create("early")).unwrap();
-    check(&mut officer, &data, "used already");
+    check(&mut officer, &data, "already used");
 }
 
 #[test]

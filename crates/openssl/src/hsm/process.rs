@@ -97,7 +97,7 @@ impl Process {
         };
 
         Reason::Pin
-            .because(format!("the cluster refuses the PIN in {} ({}): {hint}", self.pin.variable, error.code))
+            .because(format!("the cluster rejects the PIN in {} ({}): {hint}", self.pin.variable, error.code))
     }
 
     /// Describes the logged-in user and the cluster for an error message.

@@ -56,8 +56,9 @@ pub(crate) struct Library {
 impl Library {
     /// Returns the copy of OpenSSL whose code or data contains `address`.
     pub(crate) fn containing(address: *const c_void) -> Result<Self> {
-        let file = file_containing(address)
-            .ok_or_else(|| Reason::Unsupported.because("the program's OpenSSL is in no file"))?;
+        let file = file_containing(address).ok_or_else(|| {
+            Reason::Unsupported.because("the file that contains the program's OpenSSL can't be found")
+        })?;
 
         let flags = libc::RTLD_LAZY | libc::RTLD_NOLOAD;
         // SAFETY: `dli_fname` is a C string that the dynamic loader owns. With `RTLD_NOLOAD`, `dlopen` loads
@@ -134,7 +135,7 @@ pub(crate) fn check_len(input: &[u8], expected: usize, description: &str) -> Res
 /// `output` must be valid for writes of `capacity` bytes, and must not overlap `result`.
 pub(crate) unsafe fn copy_result(result: &[u8], output: *mut u8, capacity: usize) -> Result<usize> {
     if result.len() > capacity {
-        let message = format!("the result has {} bytes, the buffer {capacity}", result.len());
+        let message = format!("the result has {} bytes, but the buffer holds only {capacity}", result.len());
         return Err(Reason::InvalidData.because(message));
     }
 

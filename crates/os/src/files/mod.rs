@@ -146,7 +146,7 @@ pub fn read_at_most(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
 }
 
 fn too_long_error(limit_mib: u64) -> io::Error {
-    let message = format!("it has more than {limit_mib} MiB, too much for such a file");
+    let message = format!("it has more than {limit_mib} MiB, the limit for such a file");
     io::Error::new(io::ErrorKind::InvalidData, message)
 }
 

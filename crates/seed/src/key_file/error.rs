@@ -12,7 +12,7 @@ use strongroom_text::NotText;
 pub enum KeyFileError {
     #[error("{path} {error}")]
     InvalidText { path: String, error: NotText },
-    #[error("{path} has no {kind}: it's neither DER nor PEM, which has a line -----BEGIN ...-----")]
+    #[error("{path} has no {kind}: it's neither DER nor PEM (PEM has a line -----BEGIN ...-----)")]
     UnknownFormat { path: String, kind: ObjectKind },
     /// The file contains an object that is corrupt or must be converted. `hint` completes a sentence that
     /// starts with the path, such as "is a PKCS#7 file: save its certificates as PEM with ...".
@@ -31,8 +31,8 @@ pub enum KeyFileError {
     )]
     Undecryptable { path: String, command: String },
     #[error(
-        "{path} has several keys or a secret key, and only one private key can be read: save that with \
-         `keytool -importkeystore -srckeystore {path} -srcalias ALIAS -destkeystore new.p12`"
+        "{path} contains several keys or a secret key, and only one private key can be read: extract that \
+         key with `keytool -importkeystore -srckeystore {path} -srcalias ALIAS -destkeystore new.p12`"
     )]
     UnsupportedKeystore { path: String },
 
@@ -43,7 +43,8 @@ pub enum KeyFileError {
     #[error("{path} has no {kind} in it: give another file")]
     MissingObject { path: String, kind: ObjectKind },
     #[error(
-        "{path} has {count} different {kind}s, and one is needed: give a file with that one. `{command}` saves the first"
+        "{path} contains {count} different {kind}s, but exactly one is needed: use a file with only that \
+         {kind}. `{command}` extracts the first"
     )]
     SeveralObjects { path: String, kind: ObjectKind, count: usize, command: String },
 

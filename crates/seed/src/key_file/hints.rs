@@ -102,10 +102,10 @@ impl KeyFile {
 
             (Object::CertificateRequest, PublicKey) => {
                 let command = self.openssl_command("req -noout -pubkey", "-out public.pem");
-                format!("has a certificate request: save its public key with `{command}`")
+                format!("contains a certificate request: save its public key with `{command}`")
             }
             (Object::CertificateRequest, Certificate) => {
-                "has a certificate request: give the certificate that a CA made from it".to_owned()
+                "contains a certificate request: use the certificate that a CA issued for it".to_owned()
             }
 
             _ => return None,
@@ -129,6 +129,7 @@ impl KeyFile {
 /// Returns the hint for a private key where a public key is expected. `command` extracts the public key.
 fn public_key_hint(command: &str) -> String {
     format!(
-        "has a private key, which must stay secret, but a public key is needed: save that with `{command}`"
+        "has a private key, which must stay secret, but a public key is needed: extract the public key with \
+         `{command}`"
     )
 }

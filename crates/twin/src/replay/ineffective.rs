@@ -43,12 +43,12 @@ impl Twin {
                 if has_standard_code || self.device.is_probed() {
                     return None;
                 }
-                Some("a twin can't recognize that mistake there")
+                Some("a twin can't detect that mistake in this subject")
             }
             (Subject::Function(function), Question::Keyword(keyword))
                 if !can_be_in_situation(function, keyword) =>
             {
-                Some("the function is never in that situation")
+                Some("that situation never occurs for this function")
             }
             (Subject::Use(operation, mechanism), _) => {
                 unmet_requirement(operation, mechanism.spec()?, question)
@@ -74,7 +74,7 @@ fn unmet_requirement(operation: Operation, spec: &MechanismSpec, question: Quest
     let (is_met, reason) = match question {
         Question::PLAIN => return None,
         Question::Keyword(Keyword::MultiPart) => {
-            (has_stage(operation, Stage::Update), "it takes no data in parts")
+            (has_stage(operation, Stage::Update), "it has no multi-part operations")
         }
         Question::Keyword(Keyword::MaxData | Keyword::TooLong) | Question::Number(Measure::Length, _) => {
             (has_stage(operation, Stage::Single), "it takes no data")
@@ -89,7 +89,7 @@ fn unmet_requirement(operation: Operation, spec: &MechanismSpec, question: Quest
             spec.kind == MechanismType::AES_GCM && matches!(operation, Operation::Encrypt | Operation::Wrap),
             "a twin generates IVs only when AES_GCM encrypts or wraps",
         ),
-        _ => (has_parameter(spec, question), "a twin checks no such parameter of this mechanism"),
+        _ => (has_parameter(spec, question), "a twin doesn't check this parameter of this mechanism"),
     };
 
     if is_met { None } else { Some(reason) }

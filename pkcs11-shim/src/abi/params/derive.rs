@@ -27,7 +27,7 @@ impl Parameter {
         let extract = ck.bExtract != CK_FALSE;
         let expand = ck.bExpand != CK_FALSE;
         if !extract && !expand {
-            return Err(self.invalid("extracts, expands, or does both"));
+            return Err(self.invalid("must extract, expand, or do both"));
         }
 
         let hash = self.hkdf_hash(ck.prfHashMechanism)?;
@@ -172,7 +172,7 @@ impl Parameter {
             Ok(len) if SEED_LENS.contains(&len) => {
                 Ok(Params::ParameterSeed { hash: self.hash(ck.hash)?, len })
             }
-            _ => Err(self.invalid("takes room for a seed of 20 to 64 bytes")),
+            _ => Err(self.invalid("needs room for a seed of 20 to 64 bytes")),
         }
     }
 

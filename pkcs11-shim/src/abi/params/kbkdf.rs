@@ -179,7 +179,7 @@ impl Parameter {
                 let handle: CK_OBJECT_HANDLE = unsafe { value.structure()? };
                 Ok(KbkdfField::Key(Handle(widen(handle))))
             }
-            _ => Err(self.invalid("takes data of the types of its mode")),
+            _ => Err(self.invalid("takes only the data types that its mode allows")),
         }
     }
 
@@ -241,7 +241,9 @@ impl Parameter {
                 // SAFETY: The caller guarantees that the field's value is null or readable for its length.
                 let ck: VendorLengthFormat = unsafe { value.structure()? };
                 if !matches!(ck.bits, 8 | 16 | 32 | 64) || self.is_sum_of_segments(ck.method)? {
-                    return Err(self.invalid("takes the sum of keys as length, of 8, 16, 32 or 64 bits"));
+                    return Err(self.invalid(
+                        "takes a length field of 8, 16, 32 or 64 bits that is the sum of the keys' lengths",
+                    ));
                 }
                 let format = self.big_endian_format(ck.bits)?;
                 Ok((FixedPosition::Length, KbkdfField::Length { of_segments: false, format }))
@@ -256,7 +258,7 @@ impl Parameter {
                 let position = if is_context { FixedPosition::Context } else { FixedPosition::Label };
                 Ok((position, KbkdfField::Bytes(data)))
             }
-            _ => Err(self.invalid("takes data of AWS CloudHSM's types")),
+            _ => Err(self.invalid("takes only AWS CloudHSM's data types")),
         }
     }
 
@@ -284,7 +286,10 @@ impl Parameter {
         match method {
             CK_SP800_108_DKM_LENGTH_SUM_OF_KEYS => Ok(false),
             CK_SP800_108_DKM_LENGTH_SUM_OF_SEGMENTS => Ok(true),
-            _ => Err(self.invalid("takes the sum of keys or of segments as length")),
+            _ => {
+                Err(self
+                    .invalid("takes a length field that is the sum of the keys' or the segments' lengths"))
+            }
         }
     }
 }

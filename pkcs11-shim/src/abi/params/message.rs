@@ -251,7 +251,7 @@ impl MessageParams {
     /// has.
     pub(crate) fn check_generator(&self) -> Result<()> {
         if self.generator == Generator::Unknown {
-            return Err(invalid_params("takes a generator function of the standard"));
+            return Err(invalid_params("takes a generator function that PKCS#11 defines"));
         }
         if self.fixed_bits > self.nonce_len() as u64 * 8 {
             return Err(invalid_params("takes at most as many fixed bits as the nonce has"));
@@ -339,7 +339,7 @@ fn copy_associated_data(associated: InBytes<'_>) -> Result<Blob> {
 }
 
 fn wrong_structure() -> Error {
-    invalid_params("takes a structure of another length for each message")
+    invalid_params("takes a per-message structure of a different length")
 }
 
 /// Returns `CKR_MECHANISM_PARAM_INVALID`. `requirement` completes the message "the mechanism ...".

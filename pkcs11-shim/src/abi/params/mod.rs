@@ -169,7 +169,7 @@ impl Parameter {
     /// pointers, as all parameter structures of PKCS#11 do.
     unsafe fn structure<T: Copy>(self) -> Result<T> {
         if !self.has_size_of::<T>() {
-            return Err(self.invalid("takes a structure of another length"));
+            return Err(self.invalid("takes a structure of a different length"));
         }
 
         // SAFETY: The caller guarantees that the pointer is null or readable for `len` bytes, which is the

@@ -27,7 +27,7 @@ impl Parameter {
 
         let (hash, mgf) = self.hash_and_mgf(ck.hashAlg, ck.mgf)?;
         if mechanism_hash.is_some_and(|mechanism_hash| mechanism_hash != hash) {
-            return Err(self.invalid("takes the hash in its name"));
+            return Err(self.invalid("takes only the hash that its name specifies"));
         }
 
         let salt_len = widen(ck.sLen);

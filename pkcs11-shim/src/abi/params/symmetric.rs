@@ -113,7 +113,7 @@ impl Parameter {
     /// The parameter must be null or readable for its length.
     unsafe fn iv(self, len: usize) -> Result<Params> {
         if to_usize(self.len) != len {
-            return Err(self.invalid("takes an initialization vector of another length"));
+            return Err(self.invalid("takes an initialization vector of a different length"));
         }
         // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         Ok(Params::Iv(unsafe { copy_bytes(self.pointer, self.len, len)? }))
@@ -253,9 +253,10 @@ impl Parameter {
             (32, 96) => (4, 12),
             (64, 192) => (8, 24),
             _ => {
-                return Err(
-                    self.invalid("takes a counter of 32 bits with a nonce of 96, or of 64 with 64 or 192")
-                );
+                return Err(self.invalid(
+                    "takes a 32-bit counter with a 96-bit nonce, or a 64-bit counter with a 64-bit or \
+                     192-bit nonce",
+                ));
             }
         };
 

@@ -230,7 +230,8 @@ fn check_array(start: *const CK_ATTRIBUTE, count: CK_ULONG) -> Result<()> {
         return Err(bad_arguments("the pointer to the template is NULL, but its length isn't 0"));
     }
     if to_usize(count) > limits::MAX_TEMPLATE {
-        let message = format!("{count} attributes where at most {} are allowed", limits::MAX_TEMPLATE);
+        let message =
+            format!("the template has {count} attributes, but at most {} are allowed", limits::MAX_TEMPLATE);
         return Err(bad_arguments(message));
     }
     Ok(())

@@ -42,7 +42,7 @@ pub(super) fn check_arguments(settings: ProfileSettings, call: &Call<'_>, target
     // AWS's library has no `CKU_SO`. But if a crypto user is logged in, the call proceeds, so that it fails
     // with `CKR_USER_ANOTHER_ALREADY_LOGGED_IN` instead.
     if call.user_type() == Some(CKU_SO) && target.slot.role() != Some(Role::CryptoUser) {
-        let message = "the profile cloudhsm has no CKU_SO: log in with `strongroom login --role admin`";
+        let message = "the `cloudhsm` profile has no CKU_SO: log in with `strongroom login --role admin`";
         return Err(Error::new(ReturnCode::USER_TYPE_INVALID, message));
     }
 
@@ -84,7 +84,7 @@ fn check_multi_part(settings: ProfileSettings, function: Function, operation: Op
     };
 
     if settings.has(quirk) {
-        let message = format!("{} takes its data in one part", operation.mechanism);
+        let message = format!("{} doesn't support multi-part operations", operation.mechanism);
         return Err(quirk.refusal(ReturnCode::MECHANISM_INVALID, message));
     }
     Ok(())
@@ -110,6 +110,6 @@ const fn is_supported(function: Function) -> bool {
 }
 
 fn unsupported(feature: &str) -> Error {
-    let message = format!("the profile cloudhsm doesn't support {feature}");
+    let message = format!("the `cloudhsm` profile doesn't support {feature}");
     Quirk::MissingFunctions.refusal(ReturnCode::FUNCTION_NOT_SUPPORTED, message)
 }

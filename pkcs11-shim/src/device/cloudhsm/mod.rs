@@ -285,7 +285,7 @@ fn explain_invalid_handle(call: &Call<'_>, slot: &Slot, error: Error) -> Error {
     if error.message.is_empty() {
         return Error::new(
             error.code,
-            "the object is deleted, has ended with its session, or isn't this user's",
+            "the object was deleted, was destroyed when its session closed, or belongs to another user",
         );
     }
     error

@@ -69,7 +69,7 @@ pub(crate) fn check_mechanism_type(settings: ProfileSettings, kind: M) -> Result
         return Ok(());
     }
 
-    let message = format!("CloudHSM doesn't have {kind}: use {replacement} ({:#x})", replacement.0);
+    let message = format!("CloudHSM doesn't support {kind}: use {replacement} ({:#x})", replacement.0);
     match quirk {
         Some(quirk) => Err(quirk.refusal(ReturnCode::MECHANISM_INVALID, message)),
         None => Err(Error::new(ReturnCode::MECHANISM_INVALID, message)),

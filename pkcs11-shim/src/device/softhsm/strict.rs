@@ -121,7 +121,7 @@ fn check_new_object(slot: &Slot, template: &Attributes, key_type: Option<KeyType
     if slot.role().is_none() && is_kind_known && !is_public_by_default && !template.contains(A::PRIVATE) {
         return Err(rejection(
             ReturnCode::USER_NOT_LOGGED_IN,
-            "an object without a login and without CKA_PRIVATE",
+            "creating an object without a login and without CKA_PRIVATE",
         ));
     }
     check_attribute_types(template, key_type)
@@ -146,7 +146,7 @@ fn check_derived_len(mechanism: &Mechanism, template: &Attributes) -> Result<()>
 fn check_wrappable(slot: &Slot, key: Handle) -> Result<()> {
     let key_type = slot.key_info(key).ok().and_then(|key| key.key_type);
     if matches!(key_type, Some(KeyType::EcEdwards | KeyType::EcMontgomery)) {
-        return Err(rejection(ReturnCode::KEY_NOT_WRAPPABLE, "to wrap an Edwards key"));
+        return Err(rejection(ReturnCode::KEY_NOT_WRAPPABLE, "wrapping an Edwards key"));
     }
     Ok(())
 }
@@ -217,5 +217,5 @@ fn is_missing_in_softhsm(attribute: A, key_type: Option<KeyType>) -> bool {
 }
 
 fn rejection(code: ReturnCode, subject: &str) -> Error {
-    Error::new(code, format!("`softhsm on --strict` refuses {subject}"))
+    Error::new(code, format!("`softhsm on --strict` rejects {subject}"))
 }

@@ -131,7 +131,7 @@ impl TwinDevice {
         let twin = Answers::read(path).and_then(|answers| Twin::new(answers, config.weak_defaults));
         let twin = twin.map_err(|error| {
             print_load_error(format!(
-                "{} can't be used: {error}. `strongroom up --profile FILE` replaces a twin's file",
+                "{} can't be used: {error}. `strongroom up --profile FILE` replaces the twin file",
                 path.display()
             ))
         })?;
@@ -221,7 +221,7 @@ impl TwinDevice {
     #[cold]
     fn report(&self, rejection: Rejection) -> String {
         let message = format!("{}:{}: {rejection}", self.file_name, rejection.line);
-        let verb = if self.is_report_mode { "would refuse" } else { "refuses" };
+        let verb = if self.is_report_mode { "would reject" } else { "rejects" };
 
         log::write(Level::Warn, format_args!("the twin {verb}: {message}"));
         call_details::record_twin_rejection(&message);

@@ -68,7 +68,7 @@ fn files_that_local_kms_loads_give_the_same_key_and_a_warning() {
             "      - {Metadata: {KeyId: *id}, BackingKeys: [MATERIAL]}\nAliases:".into(),
             "line 8: the key is",
         ),
-        ("alias/orders", "orders".into(), "line 9: AliasName lacks alias/"),
+        ("alias/orders", "orders".into(), "line 9: AliasName doesn't begin with alias/"),
         ("*id", alias("AliasName: alias/orders, TargetKeyId: *id"), "line 11: alias/orders is ignored here"),
         (
             "*id",

@@ -75,8 +75,8 @@ pub(super) fn check_version_members(key_spec: KeySpec, input: &ImportInput) -> R
 
     if input.is_new_material() && input.key_material_id.is_some() {
         return Err(errors::validation(
-            "KeyMaterialId is for key material that the key had before: leave it out, or ImportType \
-             NEW_KEY_MATERIAL.",
+            "KeyMaterialId is for key material that the key had before: omit either KeyMaterialId or \
+             ImportType NEW_KEY_MATERIAL.",
         ));
     }
     Ok(())

@@ -266,7 +266,7 @@ fn parse_point(curve: &Curve, bytes: &[u8], error_code: ReturnCode) -> Result<Po
         bytes
     } else {
         <&OctetStringRef>::from_der(bytes)
-            .map_err(|_| invalid(format!("has no form or length that {} knows", curve.name)))?
+            .map_err(|_| invalid(format!("has a format or length that isn't valid for {}", curve.name)))?
             .as_bytes()
     };
 

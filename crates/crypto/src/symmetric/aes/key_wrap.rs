@@ -93,7 +93,7 @@ pub(super) fn kw_pkcs7(action: Action, key: &[u8], params: &Params, data: &[u8])
 pub(super) fn check_default_icv(params: &Params) -> Result<()> {
     match params {
         Params::Iv(iv) if iv.as_slice() != KW_ICV => {
-            Err(bad_params("the mechanism takes no initial value, or eight times A6"))
+            Err(bad_params("the mechanism takes either no initial value or eight bytes of 0xA6"))
         }
         _ => Ok(()),
     }

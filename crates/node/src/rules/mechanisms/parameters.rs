@@ -33,7 +33,7 @@ pub(super) fn check_parameters(
         // them reveals the other.
         Params::Ccm { .. } if purpose == ck::CKF_WRAP && profile_settings.is_strict() => {
             return Err(invalid_parameters(
-                "under the profile strict CCM can't wrap: use GCM with an empty initialization vector",
+                "with the `strict` profile, CCM can't wrap: use GCM with an empty initialization vector",
             ));
         }
         Params::Pss { hash, mgf, .. } => check_no_md5(profile_settings, *hash, *mgf)?,
@@ -107,7 +107,8 @@ fn check_caller_iv(profile_settings: ProfileSettings, purpose: u64) -> Result<()
 
     if purpose == ck::CKF_WRAP && profile_settings.is_strict() {
         return Err(invalid_parameters(
-            "under the profile strict the node generates the initialization vector for wrapping: leave it empty",
+            "with the `strict` profile, the node generates the initialization vector for wrapping: leave it \
+             empty",
         ));
     }
     Ok(())
@@ -121,7 +122,7 @@ fn check_wrap_tag(profile_settings: ProfileSettings, params: &Params, purpose: u
     let is_short = tag_bits(params).is_some_and(|bits| bits < MIN_WRAP_TAG_BITS);
     if is_short && purpose & WRAP != 0 && profile_settings.is_strict() {
         return Err(invalid_parameters(format!(
-            "under the profile strict the tag of a wrapped key must have at least {MIN_WRAP_TAG_BITS} bits"
+            "with the `strict` profile, the tag of a wrapped key must have at least {MIN_WRAP_TAG_BITS} bits"
         )));
     }
     Ok(())
@@ -129,7 +130,7 @@ fn check_wrap_tag(profile_settings: ProfileSettings, params: &Params, purpose: u
 
 fn check_no_md5(profile_settings: ProfileSettings, hash: Hash, mgf: Hash) -> Result<()> {
     if profile_settings.is_strict() && (hash == Hash::Md5 || mgf == Hash::Md5) {
-        return Err(invalid_parameters("the profile strict doesn't allow MD5"));
+        return Err(invalid_parameters("the `strict` profile doesn't allow MD5"));
     }
     Ok(())
 }

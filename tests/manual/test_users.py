@@ -22,12 +22,12 @@ class UsersAndQuorum(Reader):
         values = self.through("list-quorum-values")
         for service in ("user", "quorum"):
             self.assertRegex(values, rf"(?m)^ *{service} +2\b")
-        refusal = self.type("user create --username mia --role crypto-user", "approval is required", ok=False)
-        self.assertNotIn("password", refusal)
+        error = self.type("user create --username mia --role crypto-user", "approval is required", ok=False)
+        self.assertNotIn("password", error)
         self.assertNotIn("mia", self.type("user list"))
         self.through("--approval token.json")
         self.type("user list", "mia")
-        # The exit code of a session tells that one of its commands has failed.
+        # The session exits with an error, because one of its commands failed.
         self.through("quit", ok=False)
         self.through("--dry-run", "olga")
 
@@ -43,6 +43,14 @@ class KeysAndSharing(Reader):
     def follow(self):
         self.through("bobs-secret strongroom key list", "payments")
         self.assertNotIn("payments", self.type("STRONGROOM_PIN=carol:carols-secret strongroom key list"))
+
+        for label in ("web", "client"):
+            imported = self.through(f"--label {label}")
+            for object_class in ("private-key", "public-key", "certificate"):
+                self.assertIn(object_class, imported)
+        self.type("strongroom key import file --path web.key web.crt --label web", "Nothing was imported")
+        self.through("--label orders", "secret-key")
+
         self.through("key list --verbose", "payments", "bob")
         self.through("key unshare")
         self.assertNotIn("payments", self.type("STRONGROOM_PIN=bob:bobs-secret strongroom key list"))

@@ -1,4 +1,4 @@
-"""The sample of docs/guides/explore.md has three findings, and none after its corrections."""
+"""The sample of docs/guides/explore.md has three findings, and none after it is fixed."""
 
 import re
 import sys

@@ -1,4 +1,4 @@
-"""The guides to moving from SoftHSM and to profiles. `tests/packages` runs the files of those to CI and containers."""
+"""The guide to moving from SoftHSM: SoftHSM mode, and importing tokens. `tests/packages` builds its Dockerfile."""
 
 import re
 
@@ -13,6 +13,11 @@ class SoftHsm(Reader):
     page = "docs/guides/softhsm.md"
 
     def follow(self):
+        self.softhsm_mode()
+        self.type(f"cd {self.folder}")
+        self.clusters()
+
+    def softhsm_mode(self):
         library = self.folder / "libsofthsm2.so"
         on = f"strongroom softhsm on --force --path {library}"
         self.placeholders["on --path"] = "on --force --path"
@@ -25,23 +30,21 @@ class SoftHsm(Reader):
         self.save("project/plan.toml", '[[fault]]\nfunction = "C_Login"\nreturn = "CKR_DEVICE_ERROR"\n')
         self.type("softhsm2-util --init-token --free --label test --pin 1234 --so-pin 123456")
 
+        self.type(f"export LIB={library}")
+        self.through("make check", "Strongroom in place of SoftHSM")
+        self.through("softhsm off", "as it was")
+
         self.type("export LIB=/usr/lib/softhsm/libsofthsm2.so")
         self.through("switched make check", "Strongroom in place of SoftHSM")
         self.through("switched strongroom explore", "C_Login")
         self.type("make check", "Implementation of PKCS11")
 
         self.type(f"export LIB={library}")
-        self.through("make check", "Strongroom in place of SoftHSM")
-        self.through("softhsm off", "as it was")
         self.type(on)
         self.through("run --faults", "CKR_DEVICE_ERROR", ok=False)
         self.through("test down", "Stopped")
 
-
-class SoftHsmImport(Reader):
-    page = "docs/guides/softhsm-import.md"
-
-    def follow(self):
+    def clusters(self):
         self.type(f"MODULE={MODULE}; {UP} && strongroom key generate-symmetric aes --label web --key-length-bytes 32")
         self.type("openssl genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem")
         self.save("softhsm2.conf", f"directories.tokendir = {self.folder}/tokens\n")
@@ -93,22 +96,6 @@ class SoftHsmImport(Reader):
         self.type(objects, "No slot with token named", ok=False)
         self.type(counterparts.pop("--version"), r"strongroom \d")
         self.assertEqual(counterparts, {})
-
-
-class Profiles(Reader):
-    page = "docs/guides/profiles.md"
-
-    def follow(self):
-        self.through("--list-mechanisms", "AES-GCM")
-        self.through("NON_FIPS", "profile cloudhsm")
-        self.type("strongroom up --cluster fips --profile cloudhsm")
-        generate = "strongroom key generate-asymmetric-pair ec --curve ed25519 --public-label a --private-label a"
-        self.type(f"{generate} --cluster staging", "Generated")
-        self.type(f"{generate} --cluster fips", "NON_FIPS", ok=False)
-        for change in ["strict", "cloudhsm --quirk unique-ids=on"]:
-            self.type(f"strongroom up --cluster fips --profile {change}", "SR-CLUSTER-EXISTS", ok=False)
-        self.through("strongroom run", "CKR_SLOT_ID_INVALID", "vendor-slot-ids=off", ok=False)
-        self.through("vendor-slot-ids=off", "ECDSA")
 
 
 if __name__ == "__main__":

@@ -14,10 +14,11 @@ use crate::config::lookup;
 macro_rules! login_help {
     () => {
         "\
-The command logs in as the user that --login-username and --login-role name. Without them, it takes STRONGROOM_PIN
-(user:password) and STRONGROOM_ROLE, or CLOUDHSM_PIN and CLOUDHSM_ROLE. Without those, it takes a user that `strongroom up`
-created: the first crypto user for `key` and `crypto`, the officer for other commands. Unless a variable has the password,
-the command reads it from secrets.json in the data directory, or asks for it."
+By default, commands log in as a user that `strongroom up` created: the first crypto user for `key` and
+`crypto`, and the officer for other commands. To choose another user, pass --login-username and
+--login-role, or set STRONGROOM_PIN (user:password) and STRONGROOM_ROLE. CLOUDHSM_PIN and CLOUDHSM_ROLE work
+too. The options take precedence over the variables. If no variable provides the password, the command reads
+it from secrets.json in the data directory, or prompts for it."
     };
 }
 pub(super) use login_help;
@@ -25,7 +26,7 @@ pub(super) use login_help;
 /// The option for the daemon's data directory.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct HomeOption {
-    /// Data directory of the daemon; `strongroom status` prints the default
+    /// The daemon's data directory; `strongroom status` prints the default
     #[arg(long, global = true, value_name = "DIR", env = "STRONGROOM_HOME")]
     pub(crate) home: Option<PathBuf>,
 }
@@ -44,7 +45,7 @@ impl HomeOption {
 pub(crate) struct ClusterSelector {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Name of the cluster [default: the first in client.toml]
+    /// Cluster to use [default: the first in client.toml]
     #[arg(long, visible_alias = "cluster-id", global = true, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
 }
@@ -57,7 +58,7 @@ pub(crate) struct Access {
     /// User to log in as
     #[arg(long, value_name = "NAME", value_parser = parse::<UserName>)]
     pub(crate) login_username: Option<UserName>,
-    /// Role of that user: admin or crypto-user
+    /// Role to log in with: admin (an officer) or crypto-user
     #[arg(long, value_name = "ROLE", value_parser = parse::<Role>)]
     pub(crate) login_role: Option<Role>,
 }
@@ -72,7 +73,7 @@ impl Access {
 /// The option for an approved quorum token.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ApprovalOption {
-    /// File of a quorum token that its approvers have signed
+    /// File with an approved quorum request, if the operation needs one; see `strongroom quorum --help`
     #[arg(long, value_name = "FILE")]
     pub(crate) approval: Option<PathBuf>,
 }

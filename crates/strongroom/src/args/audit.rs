@@ -10,67 +10,69 @@ use super::{Command, HomeOption};
 
 pub(super) const HELP: &str = "\
 Examples:
-  strongroom audit show                              print the log of every node
+  strongroom audit show                              print every node's log
   strongroom audit show --node 0 --from 0x1c
   strongroom audit show --follow --format json | jq -c 'select(.opcode|startswith(\"CN_LOGIN\"))'
-  strongroom audit verify                            check that no cluster's log lacks a record or was changed
+  strongroom audit verify                            verify that no record is missing or altered
   strongroom audit export > audit.jsonl              export the logs of all nodes
-  strongroom audit verify --file audit.jsonl         check an export
-  strongroom audit verify --since audit.jsonl        check that the logs still have all records of an export
+  strongroom audit verify --file audit.jsonl         verify an export
+  strongroom audit verify --since audit.jsonl        verify that the logs still contain the exported records
 
-Only the owner of the data directory can read the logs. Each node logs logins, changes of users, keys and quorums, but not
-the use of keys. `verify` needs root.key. If it finds a problem, it prints the file and line, and the exit code is 1.
-docs/reference/audit-log.md explains the fields and opcodes.";
+Each node logs logins, and changes to users, keys and quorums. It doesn't log operations that only use a
+key, such as signing. Only the owner of the data directory can read the logs.
+
+`verify` needs root.key from the data directory. If it finds a problem, it prints the file and line, and
+exits with 1. docs/reference/audit-log.md explains the fields and opcodes.";
 
 /// The options that select audit logs.
 #[derive(Debug, Args)]
 pub(crate) struct Logs {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Name of the cluster [default: the first in client.toml]
+    /// Cluster to use [default: the first in client.toml]
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
-    /// Use only the log of this node
+    /// Use only this node's log
     #[arg(long, value_name = "N")]
     pub(crate) node: Option<u16>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditCommand {
-    /// Print the records without checking them
+    /// Print the audit records, without verifying them
     Show {
         #[command(flatten)]
         logs: Logs,
-        /// Begin with this sequence number; write hexadecimal with 0x
+        /// Start at this sequence number, such as 28 or 0x1c
         #[arg(long, value_name = "SEQ", value_parser = parse_sequence_number, default_value = "0")]
         from: u64,
-        /// Format of the records; without it, a terminal gets a table
+        /// Format of the records; without this option, a terminal shows a table
         #[arg(long, value_name = "FORMAT", default_value = "text")]
         format: Option<Format>,
-        /// Print new records as they are written, until interrupted
+        /// Keep printing new records until interrupted
         #[arg(long)]
         follow: bool,
     },
-    /// Check that no record is missing or changed
-    #[command(mut_arg("cluster", |cluster| cluster.help("Name of the cluster [default: all clusters of the data directory]")))]
+    /// Verify that no record is missing or altered
+    #[command(mut_arg("cluster", |cluster| cluster.help("Cluster to verify [default: all in the data directory]")))]
     Verify {
         #[command(flatten)]
         logs: Logs,
-        /// First record that must exist, if older files are in an archive
+        /// First record that must exist; use this if you have archived older log files
         #[arg(long, value_name = "SEQ", value_parser = parse_sequence_number, default_value = "0")]
         from: u64,
-        /// Check an export instead of the logs in the data directory
+        /// Verify this export instead of the logs in the data directory
         #[arg(long, value_name = "FILE")]
         file: Option<PathBuf>,
-        /// Also check that the logs continue this export
+        /// Also verify that the logs continue from this earlier export
         #[arg(long, value_name = "FILE", conflicts_with = "file")]
         since: Option<PathBuf>,
     },
-    /// Export the logs, to check them later with `audit verify --file`
+    /// Export the logs, to verify them later with `audit verify --file`
     Export {
         #[command(flatten)]
         logs: Logs,
-        /// Write a file for each node into this directory
+        /// Write one file per node to this directory, instead of printing the logs
         #[arg(long, value_name = "DIR")]
         to: Option<PathBuf>,
     },
@@ -80,7 +82,7 @@ pub(crate) enum AuditCommand {
 pub(crate) enum Format {
     /// CloudHSM's format
     Text,
-    /// One JSON object on each line
+    /// One JSON object per line
     Json,
 }
 

@@ -10,37 +10,41 @@ use super::HomeOption;
 
 pub(super) const HELP: &str = "\
 Examples:
-  strongroom backup create                         the whole installation
+  strongroom backup create                         back up the whole installation
   strongroom backup list
-  strongroom backup verify --id backup-ax3...      check every byte
+  strongroom backup verify --id backup-ax3...      check that the backup is intact
   strongroom backup restore --id backup-ax3... --name clone --nodes 2
   strongroom backup copy --id backup-ax3... --to /mnt/safe/monday.image
-  strongroom backup restore --file /mnt/safe/monday.image --keys /mnt/safe     after a loss
-  strongroom backup delete --id backup-ax3...      deleted after seven days
+  strongroom backup restore --file /mnt/safe/monday.image --keys /mnt/safe
+      restore everything after losing the data directory
+  strongroom backup delete --id backup-ax3...      delete the backup permanently in seven days
   strongroom backup undelete --id backup-ax3...
-  strongroom backup keep --id backup-ax3...        never expires; others do after 90 days
+  strongroom backup keep --id backup-ax3...        keep the backup from expiring after 90 days
 
-The daemon also creates a backup when a cluster gets its first officer, before it adds or removes a node, and once a
-day. Backups are encrypted: to restore one elsewhere, you need copies of root.key and maker.key of the data directory where it
-was created.";
+The daemon also creates backups automatically: once a day, when a cluster's first officer is set up, and
+before it adds or removes a node.
+
+Backups are encrypted. To restore a backup elsewhere, you need copies of root.key and maker.key from the
+data directory in which it was created.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
-    /// Create a backup of the whole installation, or of one cluster
+    /// Back up the whole installation, or one cluster
     ///
-    /// A backup of the installation has all clusters, the records of the AWS APIs, the CAs, the configuration and the saved
-    /// passwords. If it lacks a part that is damaged or lost, the exit code is 3.
+    /// A backup of the installation contains all clusters, the records of the AWS APIs, the CAs, the
+    /// configuration and the saved passwords. If one of these components is damaged or lost, the backup omits
+    /// it, and the exit code is 3.
     Create {
         #[command(flatten)]
         home: HomeOption,
         /// Back up only this cluster
         #[arg(long, value_name = "NAME")]
         cluster: Option<String>,
-        /// Also copy the backup to this file; it must not exist
+        /// Also copy the backup to this file, which must not exist yet
         #[arg(long, value_name = "FILE")]
         to: Option<PathBuf>,
     },
-    /// List backups, the oldest first
+    /// List backups, oldest first
     List {
         #[command(flatten)]
         home: HomeOption,
@@ -50,18 +54,19 @@ pub(crate) enum BackupCommand {
     },
     /// Verify a backup, and print what it contains
     ///
-    /// With --keys, it uses only those keys. It needs no daemon.
+    /// The daemon doesn't need to be running. With --keys, the command uses only the root keys in that
+    /// directory.
     Verify {
         #[command(flatten)]
         home: HomeOption,
         #[command(flatten)]
         selection: BackupSelector,
     },
-    /// Copy a backup to one that never expires, or to a file
+    /// Copy a backup to a file, or to a new backup that never expires
     Copy {
         #[command(flatten)]
         backup: OneBackup,
-        /// File to write; it must not exist
+        /// File to write; it must not exist yet
         #[arg(long, value_name = "FILE")]
         to: Option<PathBuf>,
     },
@@ -69,7 +74,7 @@ pub(crate) enum BackupCommand {
     Delete(OneBackup),
     /// Undo the deletion of a backup
     Undelete(OneBackup),
-    /// Keep a backup from expiring
+    /// Prevent a backup from expiring
     Keep {
         #[command(flatten)]
         backup: OneBackup,
@@ -79,9 +84,14 @@ pub(crate) enum BackupCommand {
     },
     /// Restore an installation, or create a cluster from a backup
     ///
-    /// Without --name, it restores every part of the backup that is missing or damaged here, and leaves the others alone. With
-    /// --name, it creates one cluster with the users, keys, certificates and policy of the old one. The
-    /// command starts the daemon if none runs, and keeps all files that it replaces.
+    /// Without --name, the command restores each component of the backup that is missing or damaged in the
+    /// data directory, and leaves working components unchanged. A component is a cluster, an AWS API's
+    /// records, or the configuration files.
+    ///
+    /// With --name, it creates a single cluster with the users, keys, certificates and policy of a cluster in
+    /// the backup.
+    ///
+    /// The command starts the daemon if necessary, and keeps every file that it replaces.
     Restore(Restore),
 }
 
@@ -91,31 +101,34 @@ pub(crate) struct Restore {
     pub(crate) home: HomeOption,
     #[command(flatten)]
     pub(crate) selection: BackupSelector,
-    /// Restore one cluster under this name; it must not belong to a working cluster
+    /// Restore a single cluster under this name, which no working cluster may have
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<String>,
-    /// Cluster in the backup to copy, with --name [default: that name, or the only one]
+    /// With --name: which of the backup's clusters to restore [default: the same name, or the only one]
     #[arg(long, value_name = "NAME", requires = "name")]
     pub(crate) cluster: Option<String>,
-    /// Number of nodes, with --name
+    /// With --name: number of nodes
     #[arg(long, value_name = "N", default_value_t = 2, requires = "name", value_parser = clap::value_parser!(u16).range(1..=28))]
     pub(crate) nodes: u16,
-    /// Label of the token, with --name; a copy beside its source has its name by default
+    /// With --name: token label. If the original cluster still exists, the default is the new name
     #[arg(long, value_name = "LABEL", requires = "name")]
     pub(crate) token_label: Option<String>,
-    /// Give the cluster no slot, with --name, so that only commands reach it
+    /// With --name: don't give the cluster a slot, so that applications don't see it; commands can still use
+    /// it
     #[arg(long, requires = "name")]
     pub(crate) no_slot: bool,
-    /// Restore one AWS API with its clusters, or the CAs and the configuration
+    /// Restore only one AWS API with its clusters, or only the CAs and the configuration
     #[arg(long, value_name = "PART", conflicts_with = "name")]
     pub(crate) only: Option<PartName>,
-    /// Replace clusters that have no objects, and unserved parts that need another remedy
+    /// Also replace clusters that contain no objects, and unavailable components that could be repaired
+    /// without this backup
     #[arg(long)]
     pub(crate) replace: bool,
-    /// Also restore settings that run programs, lower the protection or send data elsewhere
+    /// Also restore settings that run programs, weaken security or send data elsewhere
     #[arg(long, conflicts_with = "name")]
     pub(crate) all_settings: bool,
-    /// Print what would come back, be lost and be revived, and change nothing
+    /// Print what would be restored, what would be lost and what would become valid again, without changing
+    /// anything
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
@@ -156,10 +169,10 @@ pub(crate) struct BackupSelector {
     /// ID of the backup
     #[arg(long, value_name = "ID")]
     pub(crate) id: Option<String>,
-    /// File that contains a backup
+    /// Backup file
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
-    /// Directory with the root.key and maker.key of the backup [default: home]
+    /// Directory with the backup's root.key and maker.key [default: the data directory]
     #[arg(long, value_name = "FOLDER")]
     pub(crate) keys: Option<PathBuf>,
 }

@@ -6,13 +6,14 @@ use super::HomeOption;
 
 pub(super) const HELP: &str = "\
 Examples:
-  strongroom clock confirm    the system's time is right";
+  strongroom clock confirm    confirm that the system time is right";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClockCommand {
-    /// Trust the system's time, so that due deletions happen now
+    /// Confirm that the system time is right, so that scheduled deletions resume
     ///
-    /// After the clock has jumped ahead by more than a day, the daemon deletes no keys, CAs and backups
-    /// because of the new time until it has run for 24 hours. This command ends that wait.
+    /// If the clock jumps ahead by more than a day, keys, CAs and backups can appear to be due for deletion
+    /// too early. The daemon therefore postpones those deletions until it has run for 24 hours. This command
+    /// skips the wait.
     Confirm(HomeOption),
 }

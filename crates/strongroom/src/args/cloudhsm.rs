@@ -11,26 +11,27 @@ Examples:
   strongroom cloudhsm on    create /opt/cloudhsm
   strongroom cloudhsm off   remove it again
 
-Both need root. Files of AWS's own packages always stay as they are.";
+Both commands need root. They never change files that belong to AWS's own packages.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum CloudHsmCommand {
-    /// Install Strongroom under the names of AWS's client
+    /// Install Strongroom at the paths of AWS's CloudHSM client
     ///
-    /// Creates the module, its C header, cloudhsm-cli and the configure tools in /opt/cloudhsm, and the
-    /// libraries for OpenSSL and Java if this installation has them. Fails if another installation has the
-    /// path of the module or of cloudhsm-cli. Run the command again after an upgrade.
+    /// Creates the PKCS#11 module, its C header, cloudhsm-cli and the configure tools in /opt/cloudhsm. It
+    /// also adds the OpenSSL and Java libraries, if your installation includes them. The command fails if the
+    /// module or cloudhsm-cli of another installation is already there. Run it again after you upgrade
+    /// Strongroom.
     On {
-        /// Jar of the Java provider [default: that of the package]
+        /// JAR file of the Java provider [default: the packaged JAR]
         #[arg(long, value_name = "FILE")]
         jar: Option<PathBuf>,
-        /// Further versions in the jar's name, such as 5.16.2
+        /// Additional version numbers to link the JAR under, such as 5.16.2
         #[arg(value_name = "VERSION", value_parser = parse_version)]
         versions: Vec<String>,
     },
-    /// Remove what `on` has created
+    /// Remove the files that `cloudhsm on` created
     ///
-    /// Files that `on` didn't write, or that have changed since, stay and are listed.
+    /// Files that `on` didn't write, or that have changed since then, are kept and listed.
     Off {
         // The conflict is between Strongroom's links in `/opt/cloudhsm/java` and a jar that other software
         // has put into that directory.

@@ -14,11 +14,11 @@ use crate::input::password::PasswordArg;
 pub(super) const HELP: &str = concat!(
     "\
 Examples:
-  strongroom up --uninitialized             create a cluster whose only user is an unactivated admin
-  strongroom cluster activate               set the password of admin, who becomes the first officer
-  strongroom cluster hsm-info               show the nodes that answer
+  strongroom up --uninitialized             create a cluster that isn't activated yet
+  strongroom cluster activate               set the password of the first officer, `admin`
+  strongroom cluster hsm-info               show the nodes that respond
 
-To certify a cluster with your own CA, as on CloudHSM (docs/guides/cluster-certificates.md):
+To sign a cluster's certificate with your own CA, as on CloudHSM (docs/guides/cluster-certificates.md):
   strongroom up --own-ca
   strongroom cluster certificates --save pems
   openssl x509 -req -sha256 -days 3652 -in pems/cluster.csr -CA customerCA.crt -CAkey customerCA.key -CAcreateserial -out signed.crt
@@ -31,59 +31,62 @@ To certify a cluster with your own CA, as on CloudHSM (docs/guides/cluster-certi
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Set the password of the first officer, `admin`
+    /// Activate a new cluster by setting the password of its first officer, `admin`
     Activate {
         #[command(flatten)]
         selector: ClusterSelector,
-        /// Password; - reads it from standard input [default: ask for it]
+        /// Password, or - to read it from standard input [default: prompt]
         #[arg(long, value_name = "P")]
         password: Option<PasswordArg>,
     },
-    /// Print the cluster's certificate request and its certificates
+    /// Print the cluster's certificates and its certificate signing request
     Certificates {
         #[command(flatten)]
         selector: ClusterSelector,
-        /// Also write them into this directory, as cluster.csr, hsm.crt ...
+        /// Also write them to files in this directory, such as cluster.csr and hsm.crt
         #[arg(long, value_name = "DIR")]
         save: Option<PathBuf>,
     },
-    /// Install the cluster certificate that your CA has signed, or a later one
+    /// Install or replace the cluster certificate that your own CA has signed
     Initialize(Initialize),
     /// Renew the cluster's certificate while applications keep running
     ///
-    /// If your own CA certifies the cluster, this prints the request to sign for `cluster initialize`.
+    /// If the cluster uses your own CA, the command prints a certificate signing request instead. Sign it,
+    /// and install the certificate with `cluster initialize`.
     RenewCertificate {
         #[command(flatten)]
         selector: ClusterSelector,
-        /// Also replace the cluster's key for TLS
+        /// Also replace the cluster's TLS key
         #[arg(long)]
         new_key: bool,
-        /// Use this data directory's CA, although clients trust another
+        /// Switch to this data directory's CA, even though clients trust a different one
         #[arg(long)]
         new_ca: bool,
     },
-    /// Seal all keys and records under a new masking key while applications keep running
+    /// Re-encrypt all keys and records with a new masking key
     ///
-    /// Earlier backups can still be restored. Clones of the cluster stop being clones.
+    /// The masking key encrypts everything that the cluster stores. Applications keep running, and earlier
+    /// backups can still be restored. Afterward, you can no longer replicate keys or users between this
+    /// cluster and its clones.
     RotateMaskingKey {
         #[command(flatten)]
         selector: ClusterSelector,
     },
-    /// Delete a cluster with its users and keys, after a last backup
+    /// Make a final backup, then delete a cluster with its users and keys
     Delete {
         #[command(flatten)]
         home: HomeOption,
-        /// Name of the cluster
+        /// Cluster to delete
         #[arg(long, visible_alias = "cluster-id", value_name = "NAME")]
         cluster: String,
-        /// Don't ask for a confirmation
+        /// Don't ask for confirmation
         #[arg(long)]
         yes: bool,
     },
     /// Manage which client certificates the cluster accepts
     #[command(subcommand, after_help = HELP)]
     Mtls(MtlsCommand),
-    /// Print model, serial number and firmware of each node; needs no login
+    /// Print each node's model, serial number and firmware; needs no login
     HsmInfo {
         #[command(flatten)]
         selector: ClusterSelector,
@@ -115,11 +118,11 @@ pub(crate) enum MtlsCommand {
         #[command(flatten)]
         approval: ApprovalOption,
     },
-    /// Stop accepting the clients of a CA
+    /// Stop accepting clients whose certificates a CA has signed
     DeregisterTrustAnchor {
         #[command(flatten)]
         access: Access,
-        /// Reference from `list-trust-anchors`, such as 0x01 or 1
+        /// The CA's reference from `list-trust-anchors`, such as 0x01 or 1
         #[arg(long, value_name = "REFERENCE", value_parser = parse::<Reference>)]
         certificate_reference: Reference,
         #[command(flatten)]
@@ -134,7 +137,7 @@ pub(crate) enum MtlsCommand {
     SetEnforcement {
         #[command(flatten)]
         access: Access,
-        /// none: clients need no certificate; cluster: they need one
+        /// none: client certificates are optional; cluster: they are required
         #[arg(long, value_name = "LEVEL", value_parser = parse::<MtlsEnforcement>)]
         level: MtlsEnforcement,
         #[command(flatten)]
@@ -162,7 +165,7 @@ impl FromStr for Reference {
         };
 
         number.map(Self).map_err(|_| {
-            let message = format!("{text:?} isn't a trust anchor reference: those are numbers such as 0x01");
+            let message = format!("{text:?} isn't a trust anchor reference: use a number such as 0x01");
             Error::new(ReturnCode::ARGUMENTS_BAD, message)
         })
     }

@@ -18,14 +18,18 @@ Examples:
   strongroom configure remove-cluster --cluster-id cluster-7xanmpleid2
   strongroom configure --config /opt/cloudhsm/etc/cloudhsm-pkcs11.cfg -a 10.0.1.5
 
-Changes the file that --config or STRONGROOM_CONFIG names, else client.toml in STRONGROOM_HOME, else in
-~/.config/strongroom. Other settings in the file stay as they are. If the name ends in .cfg or .json, the file has
-CloudHSM's own format. With --cluster-id alone, or for a cluster that isn't in the file, the command gets the addresses
-from the AWS API. It signs the call with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY if they are set.
+The command changes the file given by --config or STRONGROOM_CONFIG. Without either, it changes client.toml
+in STRONGROOM_HOME, or else in ~/.config/strongroom. Other settings in the file are kept. A file whose name
+ends in .cfg or .json uses CloudHSM's own format.
 
-Invoked through a link named configure-cli, configure-dyn, configure-jce, configure-openssl-provider or
-configure-pkcs11, the program is this command. It then changes that library's file in /opt/cloudhsm/etc, or the one that
-CLOUDHSM_CONFIG_FILENAME names. On Windows, configure-ksp does the same for the key storage provider.";
+If you pass only --cluster-id, or the ID of a cluster that isn't in the file, the command looks up the
+addresses in the AWS API. It signs that request with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY if they are
+set.
+
+When `strongroom` is started through a link named configure-cli, configure-dyn, configure-jce,
+configure-openssl-provider or configure-pkcs11, it runs this command. It then changes the matching library's
+file in /opt/cloudhsm/etc, or the file in CLOUDHSM_CONFIG_FILENAME. On Windows, configure-ksp does the same
+for the key storage provider.";
 
 /// The arguments of `configure`.
 #[derive(Debug, Args)]
@@ -39,14 +43,14 @@ pub(crate) struct Configure {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigureCommand {
-    /// Add a cluster, which becomes another slot
+    /// Add a cluster, which applications see as another slot
     AddCluster(Box<Settings>),
-    /// Remove a cluster from the file
+    /// Remove a cluster from the configuration file
     RemoveCluster {
         /// ID of the cluster
         #[arg(long, value_name = "ID")]
         cluster_id: String,
-        /// File to change
+        /// Configuration file to change
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
@@ -56,10 +60,10 @@ pub(crate) enum ConfigureCommand {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("availability").args(["disable_key_availability_check", "enable_key_availability_check"]))]
 pub(crate) struct Settings {
-    /// Addresses of nodes, with the port if it isn't 2223; replaces the list
+    /// Node addresses, as HOST or HOST:PORT (the default port is 2223); they replace the current list
     #[arg(short = 'a', long = "address", value_name = "ADDRESS", num_args = 1..)]
     pub(crate) addresses: Vec<String>,
-    /// ID of the cluster; the module rejects nodes of any other
+    /// ID of the cluster; the module rejects nodes that belong to a different cluster
     #[arg(long, value_name = "ID")]
     pub(crate) cluster_id: Option<String>,
     // This help is an attribute, because rustdoc warns about a bare URL in a doc comment.
@@ -72,16 +76,16 @@ pub(crate) struct Settings {
     /// Certificate of the CA that signed the cluster certificate
     #[arg(long, value_name = "FILE")]
     pub(crate) hsm_ca_cert: Option<PathBuf>,
-    /// Certificate of the client
+    /// Client certificate for TLS
     #[arg(long, value_name = "FILE", requires = "server_client_key_file")]
     pub(crate) server_client_cert_file: Option<PathBuf>,
-    /// Private key for that certificate
+    /// Private key of that client certificate
     #[arg(long, value_name = "FILE", requires = "server_client_cert_file")]
     pub(crate) server_client_key_file: Option<PathBuf>,
-    /// Client certificate for `cluster mtls`; takes precedence
+    /// Client certificate for mutual TLS (see `cluster mtls`); overrides --server-client-cert-file
     #[arg(long, value_name = "FILE", requires = "client_key_hsm_tls_file")]
     pub(crate) client_cert_hsm_tls_file: Option<PathBuf>,
-    /// Private key for that certificate
+    /// Private key of that client certificate
     #[arg(long, value_name = "FILE", requires = "client_cert_hsm_tls_file")]
     pub(crate) client_key_hsm_tls_file: Option<PathBuf>,
     /// Use and create token keys even if only one node has them
@@ -90,13 +94,13 @@ pub(crate) struct Settings {
     /// Use and create token keys only if two nodes have them
     #[arg(long)]
     pub(crate) enable_key_availability_check: bool,
-    /// standard: retry failed requests on another node; off: don't
+    /// standard: retry failed requests on another node; off: never retry
     #[arg(long, value_name = "MODE")]
     pub(crate) default_retry_mode: Option<RetryMode>,
-    /// Log level of the module; log options need a .cfg or .json file
+    /// The module's log level; the log options work only with a .cfg or .json file
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<LogLevel>,
-    /// Log file of the module
+    /// File that the module logs to
     #[arg(long, value_name = "FILE")]
     pub(crate) log_file: Option<PathBuf>,
     /// Log to standard error (term) or to a file
@@ -109,7 +113,7 @@ pub(crate) struct Settings {
     pub(crate) library: LibraryOptions,
     #[command(flatten)]
     pub(crate) ineffective: IneffectiveOptions,
-    /// File to change
+    /// Configuration file to change
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
 }
@@ -120,19 +124,19 @@ pub(crate) struct LibraryOptions {
     /// Let the Java provider return the bytes of extractable keys
     #[arg(long, conflicts_with = "disable_clear_key_extraction_in_software")]
     pub(crate) enable_clear_key_extraction_in_software: bool,
-    /// Forbid that, which is the default
+    /// Don't let the Java provider return key bytes (the default)
     #[arg(long)]
     pub(crate) disable_clear_key_extraction_in_software: bool,
-    /// Let the module and the Java provider do ECDH without a KDF
+    /// Let the module and the Java provider use ECDH without a KDF
     #[arg(long, conflicts_with = "disable_ecdh_without_kdf")]
     pub(crate) enable_ecdh_without_kdf: bool,
-    /// Forbid that, which is the default
+    /// Require a KDF for ECDH (the default)
     #[arg(long)]
     pub(crate) disable_ecdh_without_kdf: bool,
-    /// Let the module store certificates under the profile cloudhsm
+    /// Let the module store certificates with the `cloudhsm` profile
     #[arg(long, conflicts_with = "disable_certificate_storage")]
     pub(crate) enable_certificate_storage: bool,
-    /// Forbid that, which is the default
+    /// Don't store certificates with that profile (the default)
     #[arg(long)]
     pub(crate) disable_certificate_storage: bool,
 }
@@ -141,8 +145,9 @@ impl LibraryOptions {
     /// If the command line has an option that only the Java provider supports, returns a message that
     /// explains what users of other libraries can do instead.
     pub(crate) fn java_only_message(&self) -> Option<&'static str> {
-        const EXTRACTION: &str = "only the Java provider CloudHSM honors the option for key extraction. Other libraries, such as \
-             SunPKCS11, read the value of a key that is extractable and not sensitive";
+        const EXTRACTION: &str = "the key extraction option applies only to the CloudHSM Java provider. \
+                                  Other libraries, such as SunPKCS11, can read a key's value if the key is \
+                                  extractable and not sensitive";
 
         if self.enable_clear_key_extraction_in_software || self.disable_clear_key_extraction_in_software {
             return Some(EXTRACTION);
@@ -172,10 +177,11 @@ impl IneffectiveOptions {
     /// When the program runs as one of AWS's tools, the options are accepted and ignored, because scripts
     /// written for those tools must run unchanged.
     pub(crate) fn rejection_message(&self, is_aws_tool: bool) -> Option<&'static str> {
-        const VALIDATION: &str = "the module always checks a key when an operation begins, which costs no call: leave \
-             --disable-validate-key-at-init out";
-        const SDK_3: &str = "the key storage provider always opens keys by their label, and reads no key reference files: leave \
-             --enable-sdk3-compatibility-mode and --disable-sdk3-compatibility-mode out";
+        const VALIDATION: &str = "the module always checks a key when an operation begins, and needs no \
+                                  extra call to do so: omit --disable-validate-key-at-init";
+        const SDK_3: &str = "the key storage provider always opens keys by their label, and doesn't read \
+                             key reference files: omit --enable-sdk3-compatibility-mode and \
+                             --disable-sdk3-compatibility-mode";
 
         if is_aws_tool {
             None

@@ -16,7 +16,8 @@ Examples:
   strongroom crypto sign rsa-pkcs --key-filter attr.label=rsa attr.class=private-key --hash-function sha256 --data-type digest --data BASE64
   strongroom crypto sign rsa-pkcs-pss --key-filter attr.label=rsa attr.class=private-key --hash-function sha256 --mgf mgf1-sha256 --salt-length 32 --data BASE64
 
---data and --signature are base64; --data-path and --signature-path name files with the bytes themselves.
+--data and --signature take base64. To pass raw bytes, put them in files, and use --data-path and
+--signature-path.
 
 ",
     login_help!()
@@ -34,7 +35,7 @@ pub(crate) enum CryptoCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SignCommand {
-    /// Use ECDSA; the signature is r and s, each of the curve's length
+    /// Use ECDSA; the signature is r followed by s, each as long as the curve's size
     Ecdsa(Sign),
     /// Use RSASSA-PKCS1-v1_5
     RsaPkcs(Sign),
@@ -65,7 +66,7 @@ pub(crate) enum SignCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum VerifyCommand {
-    /// Use ECDSA; the signature is r and s, each of the curve's length
+    /// Use ECDSA; the signature is r followed by s, each as long as the curve's size
     Ecdsa(Verify),
     /// Use RSASSA-PKCS1-v1_5
     RsaPkcs(Verify),
@@ -165,12 +166,13 @@ pub(crate) struct SignatureOption {
 /// function: Ed25519, Ed25519ph and ML-DSA.
 #[derive(Debug, Args)]
 pub(crate) struct WholeMessage {
-    /// Filter for exactly one key: attr.NAME=VALUE or key-reference=0x...
+    /// Key to use, as attr.NAME=VALUE or key-reference=0x...; exactly one key must match
     #[arg(long, value_name = "FILTER", num_args = 1.., required = true)]
     pub(crate) key_filter: Vec<String>,
     #[command(flatten)]
     pub(crate) data: DataOption,
-    /// raw: data is the message; digest or external-mu: its SHA-512, or mu for ML-DSA
+    /// raw: the data is the message; digest or external-mu: the data is the message's SHA-512 digest, or mu
+    /// for ML-DSA
     #[arg(long, value_name = "TYPE", default_value = "raw")]
     pub(crate) data_type: DataType,
 }
@@ -188,7 +190,7 @@ pub(crate) struct DataOption {
 /// The options that select the key, the hash function and the data of an RSA or ECDSA signature.
 #[derive(Debug, Args)]
 pub(crate) struct Message {
-    /// Filter for exactly one key: attr.NAME=VALUE or key-reference=0x...
+    /// Key to use, as attr.NAME=VALUE or key-reference=0x...; exactly one key must match
     #[arg(long, value_name = "FILTER", num_args = 1.., required = true)]
     pub(crate) key_filter: Vec<String>,
     /// Hash function: sha1, sha224, sha256, sha384 or sha512
@@ -196,7 +198,7 @@ pub(crate) struct Message {
     pub(crate) hash_function: HashName,
     #[command(flatten)]
     pub(crate) data: DataOption,
-    /// raw: the data is the message; digest: it's the message's digest
+    /// raw: the data is the message; digest: the data is the message's digest
     #[arg(long, value_name = "TYPE", default_value = "raw")]
     pub(crate) data_type: DataType,
 }
@@ -215,7 +217,7 @@ pub(crate) struct Pss {
     /// Mask generation function [default: MGF1 with --hash-function]
     #[arg(long, value_name = "MGF")]
     mgf: Option<MgfName>,
-    /// Length of the salt in bytes [default: that of the digest]
+    /// Length of the salt in bytes [default: the digest's length]
     #[arg(long, value_name = "N")]
     salt_length: Option<u32>,
 }

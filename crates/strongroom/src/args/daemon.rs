@@ -12,7 +12,7 @@ use super::HomeOption;
 pub(crate) struct Status {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Fail if no daemon is running, or if it reports a serious problem
+    /// Exit with 1 if no daemon is running, or if there is a critical problem that no test has injected
     #[arg(long)]
     pub(crate) check: bool,
 }
@@ -24,22 +24,23 @@ pub(crate) struct Serve {
     /// Configuration file [default: config.toml in the data directory]
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Serve the AWS APIs, by default at the configured address
+    /// Also serve the AWS APIs, at ADDRESS or at the address in the configuration
     #[arg(long, value_name = "ADDRESS", value_parser = socket_address, num_args = 0..=1)]
     pub(crate) aws: Option<Option<SocketAddr>>,
-    /// Require AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of AWS clients
+    /// Accept only AWS clients that use the credentials in this command's AWS_ACCESS_KEY_ID and
+    /// AWS_SECRET_ACCESS_KEY
     #[arg(long, requires = "aws")]
     pub(crate) aws_env_credentials: bool,
-    /// Hash passwords at the lowest cost; only for tests
+    /// Use fast, weak password hashes; only for tests
     #[arg(long)]
     pub(crate) insecure_fast_password_hashes: bool,
     /// Detach from the terminal; `strongroom up` uses this
     #[arg(long, hide = true)]
     pub(crate) background: bool,
-    /// End and delete the data directory with standard input
+    /// Exit and delete the data directory when standard input is closed
     #[arg(long, hide = true)]
     pub(crate) temporary: bool,
-    /// Serve a token in SoftHSM's place; the module uses this
+    /// Serve a token in SoftHSM mode; the module uses this
     #[arg(long, hide = true, value_name = "DIR")]
     pub(crate) token: Option<PathBuf>,
 }

@@ -10,17 +10,20 @@ use crate::input::password::PasswordArg;
 pub(super) const HELP: &str = "\
 Examples:
   strongroom import softhsm
-      creates a cluster from each token of SoftHSM, and asks for its user PIN
+      import every SoftHSM token, and prompt for each token's user PIN
   strongroom import softhsm --tokendir /var/lib/softhsm/tokens --token web --pin - < pin
-      imports the token with the label `web`; the file has its PIN";
+      import the token labeled `web`, and read its PIN from the file `pin`";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ImportCommand {
-    /// Create a cluster from each token of SoftHSM 2
+    /// Create a cluster from each SoftHSM 2 token
     ///
-    /// The clusters have the tokens' labels, objects and attributes. The crypto user `app` gets the user PIN, so that
-    /// applications can log in as before. The output lists each object that couldn't be imported. The tokens of SoftHSM
-    /// stay as they are. The PINs are saved in secrets.json in the data directory.
+    /// Each cluster has the same label, objects and attributes as its token. The token's user PIN becomes the
+    /// password of the crypto user `app`, so applications can log in as before. The PINs are saved in
+    /// secrets.json in the data directory.
+    ///
+    /// The SoftHSM tokens aren't changed. The output lists any objects that couldn't be imported
+    /// (docs/guides/softhsm.md#importing-softhsm-tokens).
     Softhsm(ImportSoftHsm),
 }
 
@@ -29,23 +32,23 @@ pub(crate) enum ImportCommand {
 pub(crate) struct ImportSoftHsm {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Directory of SoftHSM's tokens
+    /// SoftHSM's token directory
     #[arg(long, value_name = "DIR")]
     pub(crate) tokendir: Option<PathBuf>,
-    /// Configuration of SoftHSM, which names that directory [default: SOFTHSM2_CONF, else the file that
-    /// SoftHSM reads]
+    /// SoftHSM's configuration file, to read the token directory from [default: SOFTHSM2_CONF, or SoftHSM's
+    /// default]
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Import only the token with this label or serial number
     #[arg(long = "token", value_name = "LABEL")]
     pub(crate) tokens: Vec<String>,
-    /// Name of the new cluster, for one token [default: from its label]
+    /// Name of the new cluster, if you import a single token [default: based on its label]
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
-    /// User PIN; - reads a line of standard input for each token, in any order
+    /// User PIN, or - to read the PINs from standard input: one line per token, in any order
     #[arg(long, value_name = "PIN")]
     pub(crate) pin: Option<PinArg>,
-    /// SO PIN, to keep it as the password of the officer `admin`
+    /// The token's SO PIN, which then becomes the password of the officer `admin`
     #[arg(long, value_name = "PIN")]
     pub(crate) so_pin: Option<PinArg>,
     /// Number of nodes

@@ -27,9 +27,12 @@ Examples:
   strongroom key delete --filter key-reference=0x000000000000002a
   STRONGROOM_PIN=bob:1234-secret strongroom key list
 
-New keys have the default attributes of cloudhsm-cli: they are extractable, and AES keys and generic secrets can sign and
-verify. Set all others, such as sign=true for a private key. --attributes takes several NAME=VALUE. Except under the profile cloudhsm,
-a key without id=0x... gets an ID, which both keys of a pair share.
+New keys have the same defaults as in cloudhsm-cli: they are extractable, and AES keys and generic secrets
+can sign and verify. Every other key usage needs an attribute, such as sign=true for a private key. You can
+list several NAME=VALUE pairs after --attributes.
+
+If you don't set id=0x..., the command generates an ID, which both keys of a pair share. With the `cloudhsm`
+profile, it leaves the ID empty.
 
 ",
     login_help!()
@@ -41,18 +44,18 @@ pub(crate) enum KeyCommand {
     List {
         #[command(flatten)]
         access: Access,
-        /// Show only keys that match all of: attr.NAME=VALUE, key-reference=0x...
+        /// Show only keys that match all these conditions: attr.NAME=VALUE or key-reference=0x...
         #[arg(long, value_name = "FILTER", num_args = 1..)]
         filter: Vec<String>,
         /// Show all attributes, owners, shares and quorum values
         #[arg(short, long)]
         verbose: bool,
-        /// Maximum number of keys
+        /// Maximum number of keys to list
         ///
-        /// By default all, or 10 with --starting-token and under the name cloudhsm-cli.
+        /// The default is all keys, or 10 if you pass --starting-token or run the program as cloudhsm-cli.
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
         max_items: Option<u32>,
-        /// Continue a list: next_token of the previous page
+        /// Continue from the previous page; pass that page's next_token
         #[arg(long, value_name = "TOKEN")]
         starting_token: Option<String>,
     },
@@ -64,14 +67,14 @@ pub(crate) enum KeyCommand {
     /// Create a secret key
     #[command(subcommand)]
     GenerateSymmetric(SymmetricCommand),
-    /// Write a public key, or a reference to a private key, as PEM
+    /// Write a public key, or a reference to a private key, to a PEM file
     GenerateFile {
         #[command(flatten)]
         key: OneKey,
-        /// What the file contains
+        /// What to write to the file
         #[arg(long, value_name = "ENCODING")]
         encoding: Encoding,
-        /// File to write; it must not exist
+        /// File to write; it must not exist yet
         #[arg(long, value_name = "FILE")]
         path: PathBuf,
     },
@@ -82,7 +85,7 @@ pub(crate) enum KeyCommand {
     SetAttribute {
         #[command(flatten)]
         key: OneKey,
-        /// Attribute, such as label or sign; only officers can set trusted
+        /// Attribute to change, such as label or sign; only officers can set `trusted`
         #[arg(long, value_name = "NAME")]
         name: String,
         /// New value
@@ -103,12 +106,14 @@ pub(crate) enum KeyCommand {
     Unwrap(UnwrapCommand),
     /// Check that all nodes have a key, or copy it to a cloned cluster
     ///
-    /// To copy the key, name both clusters. One must be restored from a backup of the other, or both from the same backup.
-    /// The key keeps its attributes, owner, shares and quorum values, and gets a new reference. Its users must exist in
+    /// To copy the key, pass --source-cluster-id and --destination-cluster-id. The clusters must be clones:
+    /// one was restored from a backup of the other, or both from the same backup. The copy has the same
+    /// attributes, owner, shares and quorum values, but a new key reference. The key's users must exist in
     /// the destination.
     ///
-    /// The key's owner or an officer can copy it, and logs in to both clusters. DESTINATION_STRONGROOM_ROLE and
-    /// DESTINATION_STRONGROOM_PIN (user:password) set another login for the destination.
+    /// The key's owner or an officer can copy the key. The command logs in to both clusters. To use a
+    /// different login for the destination, set DESTINATION_STRONGROOM_ROLE and DESTINATION_STRONGROOM_PIN
+    /// (user:password).
     Replicate {
         #[command(flatten)]
         key: OneKey,
@@ -122,17 +127,19 @@ pub(crate) enum KeyCommand {
 pub(crate) struct OneKey {
     #[command(flatten)]
     pub(crate) access: Access,
-    /// Filter for exactly one key: attr.NAME=VALUE or key-reference=0x...
+    /// Key to use, as attr.NAME=VALUE or key-reference=0x...; exactly one key must match
     #[arg(long, value_name = "FILTER", num_args = 1.., required = true)]
     pub(crate) filter: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Encoding {
-    /// For the engine and provider cloudhsm; also cloudhsm-reference-pem
+    /// A reference to a private key, for the `cloudhsm` OpenSSL engine and provider (alias:
+    /// cloudhsm-reference-pem)
     #[value(alias = "cloudhsm-reference-pem")]
     ReferencePem,
-    /// For the provider cloudhsm; OpenSSL refuses the file without it
+    /// A reference that only the `cloudhsm` OpenSSL provider reads; without that provider, OpenSSL rejects
+    /// the file
     ProviderReferencePem,
     /// The PKCS#11 URI of a private key, for pkcs11-provider
     Pkcs11UriPem,
@@ -147,7 +154,7 @@ pub(crate) struct Share {
     /// Name of the crypto user
     #[arg(long, value_name = "NAME", value_parser = parse::<UserName>)]
     pub(crate) username: UserName,
-    /// Role of that user: crypto-user
+    /// Role of that user, which must be crypto-user
     #[arg(long, value_name = "ROLE", value_parser = parse::<Role>, default_value = "crypto-user")]
     pub(crate) role: Role,
     #[command(flatten)]

@@ -16,18 +16,18 @@ pub(crate) enum PairCommand {
     Rsa {
         #[command(flatten)]
         pair: Pair,
-        /// Size of the modulus: 2048 to 4096; on CloudHSM in steps of 256
+        /// Modulus size, 2048 to 4096; CloudHSM needs a multiple of 256
         #[arg(long, value_name = "BITS")]
         modulus_size_bits: u32,
         /// Public exponent, an odd number such as 65537
         #[arg(long, value_name = "E")]
         public_exponent: u64,
     },
-    /// Create a key pair on an elliptic curve
+    /// Create an elliptic curve key pair
     Ec {
         #[command(flatten)]
         pair: Pair,
-        /// Curve, such as secp256r1 or ed25519; an unknown name lists them all
+        /// Curve, such as secp256r1 or ed25519; the error for an unknown name lists all curves
         #[arg(long, value_name = "CURVE")]
         curve: String,
     },
@@ -51,22 +51,22 @@ pub(crate) struct Pair {
     /// Label of the private key
     #[arg(long, value_name = "LABEL")]
     pub(crate) private_label: String,
-    /// Create session keys, which `quit` deletes; only in interactive mode
+    /// Create session keys, which last until `quit`; only in interactive mode
     #[arg(long)]
     pub(crate) session: bool,
-    /// Attributes of the public key
+    /// Attributes of the public key, such as verify=true
     #[arg(long, value_name = "NAME=VALUE", num_args = 1..)]
     pub(crate) public_attributes: Vec<String>,
-    /// Attributes of the private key
+    /// Attributes of the private key, such as sign=true
     #[arg(long, value_name = "NAME=VALUE", num_args = 1..)]
     pub(crate) private_attributes: Vec<String>,
     /// Crypto users who can also use the private key
     #[arg(long, value_name = "NAME", num_args = 1.., value_parser = parse::<UserName>)]
     pub(crate) share_crypto_users: Vec<UserName>,
-    /// Approvals for wrapping, sharing or changing the private key
+    /// Number of approvals needed to wrap, share or change the private key
     #[arg(long, value_name = "M", default_value = "0", value_parser = QuorumValueParser)]
     pub(crate) manage_private_key_quorum_value: QuorumValue,
-    /// Approvals for each use of the private key
+    /// Number of approvals needed for each use of the private key
     #[arg(long, value_name = "M", default_value = "0", value_parser = QuorumValueParser)]
     pub(crate) use_private_key_quorum_value: QuorumValue,
 }
@@ -98,10 +98,10 @@ pub(crate) struct NewKeyArgs {
     /// Label of the key
     #[arg(long, value_name = "LABEL")]
     pub(crate) label: String,
-    /// Create a session key, which `quit` deletes; only in interactive mode
+    /// Create a session key, which lasts until `quit`; only in interactive mode
     #[arg(long)]
     pub(crate) session: bool,
-    /// Attributes of the key
+    /// Attributes of the key, such as extractable=false
     #[arg(long, value_name = "NAME=VALUE", num_args = 1..)]
     pub(crate) attributes: Vec<String>,
 }
@@ -112,40 +112,42 @@ pub(crate) struct KeyAclArgs {
     /// Crypto users who can also use the key
     #[arg(long, value_name = "NAME", num_args = 1.., value_parser = parse::<UserName>)]
     pub(crate) share_crypto_users: Vec<UserName>,
-    /// Approvals for wrapping, sharing or changing the key
+    /// Number of approvals needed to wrap, share or change the key
     #[arg(long, value_name = "M", default_value = "0", value_parser = QuorumValueParser)]
     pub(crate) manage_key_quorum_value: QuorumValue,
-    /// Approvals for each use of the key
+    /// Number of approvals needed for each use of the key
     #[arg(long, value_name = "M", default_value = "0", value_parser = QuorumValueParser)]
     pub(crate) use_key_quorum_value: QuorumValue,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Import {
-    /// Import a key with its public key and certificates, or a secret key
+    /// Import a private key with its public key and certificates, or a secret key
     ///
-    /// The files can be PEM, DER or PKCS#12. A secret key needs --type, and its file has its bytes or their
-    /// hexadecimal digits. All objects get the same label and ID, and the usages of their type.
+    /// The files can be PEM, DER or PKCS#12. For a secret key, pass --type and a file with the key's raw
+    /// bytes or hexadecimal digits. All imported objects share one label and one ID, and each key allows the
+    /// usages that suit its type.
     ///
-    /// Objects that are already there stay as they are, so the command can be repeated.
+    /// Objects that already exist are left unchanged, so it's safe to run the command again.
     File(ImportFile),
-    /// Import a private or a public key from a file in PEM or DER
+    /// Import a private or public key from a PEM or DER file
     ///
-    /// The key can be of any type that the cluster's profile has. Give its usages with --attributes.
+    /// The key can be of any type that the cluster's profile supports. Set its usages with --attributes.
     ///
-    /// With --wrapping-filter, the command encrypts a private key, and the cluster unwraps it. An AES key
-    /// needs encrypt=true and unwrap=true, an RSA private key unwrap=true. The profile cloudhsm needs an RSA
-    /// key.
+    /// With --wrapping-filter, the command encrypts the private key with a wrapping key, and the cluster
+    /// unwraps it. The wrapping key is either an AES key with encrypt=true and unwrap=true, or an RSA private
+    /// key with unwrap=true. With the `cloudhsm` profile, it must be an RSA key.
     Pem {
         #[command(flatten)]
         new_key: NewKeyArgs,
         /// File to read
         #[arg(long, value_name = "FILE")]
         path: PathBuf,
-        /// Kind of key that the file must have [default: its private key, else its public key]
+        /// Kind of key that the file must contain. By default, the command imports the private key if there
+        /// is one, and otherwise the public key
         #[arg(long, value_name = "KIND", value_parser = KeyTypeClass::asymmetric_parser())]
         key_type_class: Option<KeyTypeClass>,
-        /// Filter for exactly one key, which encrypts the private key
+        /// Wrapping key to encrypt the private key with, as attr.NAME=VALUE or key-reference=0x...
         #[arg(long, value_name = "FILTER", num_args = 1..)]
         wrapping_filter: Vec<String>,
     },
@@ -158,25 +160,25 @@ pub(crate) struct ImportFile {
     /// Label of the key and of its certificate
     #[arg(long, value_name = "LABEL")]
     pub(crate) label: String,
-    /// Files with one key and its chain of certificates
+    /// Files that contain one key and its certificate chain
     #[arg(long, value_name = "FILE", num_args = 1.., required = true)]
     pub(crate) path: Vec<PathBuf>,
     /// ID in hexadecimal [default: from the public key, or random]
     #[arg(long, value_name = "HEX")]
     pub(crate) id: Option<String>,
-    /// Password of PKCS#12 or of an encrypted key; - reads standard input
+    /// Password of the PKCS#12 file or encrypted key, or - to read it from standard input
     #[arg(long, value_name = "P")]
     pub(crate) password: Option<PasswordArg>,
     /// Type of a secret key: aes:BYTES or generic:BYTES
     #[arg(long = "type", value_name = "TYPE")]
     pub(crate) key_type: Option<String>,
-    /// Also create a self-signed certificate, such as for CN=signer
+    /// Also create a self-signed certificate for this subject, such as CN=signer
     #[arg(long, value_name = "SUBJECT")]
     pub(crate) self_signed: Option<String>,
     /// Import a private key without its public key
     #[arg(long)]
     pub(crate) no_public_key: bool,
-    /// Flags such as extractable=true; each goes to the keys that can have it
+    /// Boolean attributes, such as extractable=true; each is set on the keys that support it
     #[arg(long, value_name = "NAME=VALUE", num_args = 1..)]
     pub(crate) attributes: Vec<String>,
 }

@@ -9,23 +9,23 @@ use super::{Access, HashName, KeyTypeClass, MgfName};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum WrapCommand {
-    /// Use AES-GCM, and print the generated IV beside the wrapped key
+    /// Use AES-GCM, and print the generated IV separately
     AesGcm {
         #[command(flatten)]
         wrap: Wrap,
         #[command(flatten)]
         gcm: Gcm,
     },
-    /// Use AES-GCM, and put the generated IV before the wrapped key
+    /// Use AES-GCM, and prepend the generated IV to the wrapped key
     CloudhsmAesGcm {
         #[command(flatten)]
         wrap: Wrap,
         #[command(flatten)]
         gcm: Gcm,
     },
-    /// Use AES key wrap (RFC 3394); the key's length is a multiple of 8
+    /// Use AES key wrap (RFC 3394); the key's length must be a multiple of 8 bytes
     AesNoPad(Wrap),
-    /// Use AES key wrap after PKCS#5 padding, for keys from 8 bytes
+    /// Use AES key wrap after PKCS#5 padding, for keys of 8 bytes or more
     AesPkcs5Pad(Wrap),
     /// Use AES key wrap with padding (RFC 5649), for any key
     AesZeroPad(Wrap),
@@ -59,7 +59,7 @@ pub(crate) enum UnwrapCommand {
         #[arg(long, visible_alias = "iv", value_name = "HEX")]
         initial_vector: String,
     },
-    /// Use AES-GCM with the IV before the wrapped key
+    /// Use AES-GCM, with the IV at the start of the wrapped key
     CloudhsmAesGcm {
         #[command(flatten)]
         unwrap: Unwrap,
@@ -94,19 +94,19 @@ pub(crate) enum UnwrapCommand {
 pub(crate) struct Wrap {
     #[command(flatten)]
     pub(crate) access: Access,
-    /// Filter for exactly one key, which is wrapped
+    /// Key to export, as attr.NAME=VALUE or key-reference=0x...
     #[arg(long, value_name = "FILTER", num_args = 1.., required = true)]
     pub(crate) payload_filter: Vec<String>,
-    /// Filter for exactly one key, which wraps the other
+    /// Key to encrypt it with, as attr.NAME=VALUE or key-reference=0x...
     #[arg(long, value_name = "FILTER", num_args = 1.., required = true)]
     pub(crate) wrapping_filter: Vec<String>,
-    /// File to write instead of printing base64; it must not exist
+    /// Write the wrapped key to this new file, instead of printing it in base64
     #[arg(long, value_name = "FILE")]
     pub(crate) path: Option<PathBuf>,
-    /// Signed quorum token for key-management of the wrapped key
+    /// Approved key-management quorum request for the exported key
     #[arg(long, value_name = "FILE")]
     pub(crate) payload_approval: Option<PathBuf>,
-    /// Signed quorum token for key-management of the wrapping key
+    /// Approved key-management quorum request for the wrapping key
     #[arg(long, value_name = "FILE")]
     pub(crate) wrapping_approval: Option<PathBuf>,
 }
@@ -115,7 +115,7 @@ pub(crate) struct Wrap {
 pub(crate) struct Unwrap {
     #[command(flatten)]
     pub(crate) new_key: NewKeyArgs,
-    /// Filter for exactly one key, which unwraps the other
+    /// Key to decrypt with, as attr.NAME=VALUE or key-reference=0x...
     #[arg(long, value_name = "FILTER", num_args = 1.., required = true)]
     pub(crate) filter: Vec<String>,
     /// Type of the wrapped key
@@ -129,7 +129,7 @@ pub(crate) struct Unwrap {
     pub(crate) data_path: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) acl: KeyAclArgs,
-    /// Signed quorum token for key-management of the unwrapping key
+    /// Approved key-management quorum request for the unwrapping key
     #[arg(long, value_name = "FILE")]
     pub(crate) approval: Option<PathBuf>,
 }

@@ -11,11 +11,11 @@ Examples:
 pub(crate) enum KspCommand {
     /// Copy the provider to System32, and register it
     ///
-    /// The provider gets the names of AWS CloudHSM's, which must not be installed. The command needs Windows,
-    /// and the rights of an administrator. Run it again after an upgrade.
+    /// The provider is registered under the same names as AWS CloudHSM's provider, so you can't install both.
+    /// Run the command on Windows as an administrator, and run it again after you upgrade Strongroom.
     Register,
     /// Unregister the provider, and delete it from System32
     ///
-    /// The keys stay in their cluster. The command needs Windows, and the rights of an administrator.
+    /// The keys stay in their cluster. Run the command on Windows as an administrator.
     Unregister,
 }

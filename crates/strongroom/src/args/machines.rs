@@ -13,25 +13,27 @@ pub(super) const INVITE_HELP: &str = "\
 Example:
   strongroom invite
 
-The invitation is a secret: anyone who has it and can reach etcd can join, and read all keys. It's valid once, and for one hour.";
+Keep the invitation secret: anyone who has it and can reach etcd can join and read all keys. It can be used
+once, and expires after one hour.";
 
 pub(super) const JOIN_HELP: &str = "\
 Examples:
   strongroom join strongroom-invitation-eyJz...
   strongroom invite | ssh other strongroom join -
 
-The new machine gets the keys that decrypt the clusters, and serves one node of each. It needs a new data directory.";
+Run this command on the new machine, with a new data directory. The machine receives the keys that decrypt
+the clusters, and by default runs one node of each cluster.";
 
 pub(super) const STORE_HELP: &str = "\
 Examples:
   strongroom store move --to etcd://10.0.0.1,10.0.0.2,10.0.0.3 --store-ca ca.pem
-  strongroom store move --to home           back into the data directory
-  strongroom store accept                   after etcd was restored from a snapshot (docs/guides/several-machines.md)";
+  strongroom store move --to home           move the cluster back into the data directory
+  strongroom store accept                   continue after restoring etcd from a snapshot (docs/guides/several-machines.md)";
 
 /// The options that name the certificates for etcd.
 #[derive(Debug, Default, Args)]
 pub(crate) struct StoreCertificates {
-    /// CA certificate of etcd; needed unless etcd is on this machine
+    /// CA certificate for etcd; required unless etcd runs on this machine
     #[arg(long, value_name = "FILE")]
     pub(crate) store_ca: Option<PathBuf>,
     /// Client certificate for etcd, if it requires one
@@ -63,13 +65,13 @@ fn absolute_or_original(path: &Path) -> PathBuf {
 pub(crate) struct Join {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// What `strongroom invite` printed; - reads standard input
+    /// Invitation from `strongroom invite`, or - to read standard input
     #[arg(value_name = "INVITATION")]
     pub(crate) invitation: PasswordArg,
-    /// Number of nodes that this machine serves, for each cluster
+    /// Number of nodes that this machine runs for each cluster
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(0..=27))]
     pub(crate) nodes: u16,
-    /// Address of etcd, if this machine reaches it at a different one
+    /// Address of etcd, if this machine needs a different address than the one in the invitation
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) store: Option<String>,
     #[command(flatten)]
@@ -80,12 +82,15 @@ pub(crate) struct Join {
 pub(crate) enum StoreCommand {
     /// Move a running cluster to etcd, or back into the data directory
     ///
-    /// Signing continues meanwhile. Changes wait until the move is complete.
+    /// Applications can keep signing during the move. Calls that change the cluster wait until the move is
+    /// complete.
     Move(MoveStore),
-    /// Accept a store that is older than its commit marker, or has lost it
+    /// Accept that stored data has lost recent changes, and serve it anyway
     ///
-    /// The daemon refuses a store that may lack acknowledged changes. For one in the data directory, `strongroom status`
-    /// says when to run this. After etcd was restored from a snapshot, run it on every machine while the daemon is stopped.
+    /// The daemon refuses to serve a store that may be missing acknowledged changes: one that is older than
+    /// its commit marker, or whose marker is lost. For a store in the data directory, `strongroom status`
+    /// tells you when to run this command. After restoring etcd from a snapshot, run it on every machine
+    /// while the daemon is stopped.
     Accept(AcceptStore),
 }
 
@@ -93,10 +98,10 @@ pub(crate) enum StoreCommand {
 pub(crate) struct MoveStore {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Name of the cluster [default: the first in client.toml]
+    /// Cluster to use [default: the first in client.toml]
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
-    /// etcd://HOST:PORT, or home for the data directory
+    /// Destination: etcd://HOST:PORT, or `home` for the data directory
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) to: String,
     #[command(flatten)]
@@ -107,13 +112,13 @@ pub(crate) struct MoveStore {
 pub(crate) struct AcceptStore {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Name of the cluster [default: all in etcd, or else the first in client.toml]
+    /// Cluster to accept [default: all in etcd, or else the first in client.toml]
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
-    /// Accept the records of an AWS API instead of a cluster
+    /// Accept an AWS API's records instead of a cluster
     #[arg(long, value_name = "API", conflicts_with = "cluster", value_parser = AwsApi::ALL.map(AwsApi::name))]
     pub(crate) api: Option<String>,
-    /// Give up the CAs and files that `status` reports as missing or damaged
+    /// Accept the loss of the CAs and files that `status` reports as missing or damaged
     #[arg(long, conflicts_with_all = ["cluster", "api"])]
     pub(crate) files: bool,
 }

@@ -93,22 +93,24 @@ use crate::output::suggestions;
 
 const EXAMPLES: &str = "\
 Examples:
-  strongroom up                       create a cluster of two nodes
+  strongroom run pytest               run tests with a temporary cluster
+  strongroom explore -- ./run-tests   find HSM failures that break the tests
+  strongroom up                       start a cluster that keeps its keys
   strongroom status                   show the clusters and their nodes
   strongroom key list                 list the keys
-  strongroom run pytest               run tests with a temporary cluster
-  strongroom explore -- ./run-tests   find the failures that they don't survive
   strongroom down                     stop the daemon; the keys are kept
   strongroom key --help               show the commands for keys
 
-On a terminal, commands print text. In a pipe they print one line of JSON: {\"error_code\":0,\"data\":...}. If a command
-fails, error_code is 1, data is the message, and the exit code is 1.
+Commands print text on a terminal, and one line of JSON in a pipe: {\"error_code\":0,\"data\":...}. When a
+command fails, error_code is 1, data is the error message, and the exit code is 1.
 
-Other users of the machine can see a password on the command line: write - to have the command read it from standard input.
+Other users of this machine can see a password that you put on the command line. Pass - instead, and the
+command reads the password from standard input.
 
-Helps and messages cite the manual, which is the directory docs/ of Strongroom's source code.";
+Paths that start with docs/ refer to the manual in Strongroom's source code. Start with
+docs/start/testing.md. If something doesn't work, see docs/guides/troubleshooting.md.";
 
-/// A software HSM cluster that speaks PKCS#11.
+/// A software HSM cluster for testing applications that use PKCS#11.
 #[derive(Debug, Parser)]
 #[command(name = "strongroom", version, after_help = EXAMPLES, arg_required_else_help = true)]
 pub(crate) struct Arguments {
@@ -179,37 +181,48 @@ pub(crate) fn subcommand_path<'w>(
 pub(crate) enum Command {
     /// Start the daemon, create a cluster, and print how to use it
     ///
-    /// Writes client.toml for the module, and prints the module's path, slot, token label, PINs and sockets. Running it
-    /// again prints the same, and changes nothing but a twin's file.
+    /// The daemon is a background process that runs the clusters and stores their keys in its data directory.
+    /// This command writes client.toml, which tells the PKCS#11 module how to reach them. It then prints what
+    /// an application needs: the module's path, the slot, the token label and the PINs.
+    ///
+    /// You can run the command again to see the same information. An existing cluster keeps its users, keys,
+    /// nodes and profile.
     #[command(after_help = up::EXAMPLES)]
     Up(Up),
     /// Run a command, such as a test suite, with a temporary cluster
+    ///
+    /// Creates a cluster, runs COMMAND with environment variables that point to it, and deletes the cluster
+    /// with all its keys when COMMAND exits.
     #[command(after_help = run::HELP)]
     Run(Run),
-    /// Find out how a command fails when its HSM fails
+    /// Find bugs in a command by making its HSM calls fail
     ///
-    /// Records the command's PKCS#11 calls. Then it runs the command again and again, each time with one call failing, and
-    /// reports what the command doesn't survive.
+    /// Runs COMMAND once to record its PKCS#11 calls, and then many more times, each time with a different
+    /// call failing. Each failure that COMMAND handles badly, for example by crashing or hanging, is reported
+    /// as a finding.
     #[command(after_help = explore::HELP)]
     Explore(Box<Explore>),
-    /// Probe any HSM, to create a twin of it
+    /// Record how an HSM behaves, so that a cluster can imitate it
     ///
-    /// Writes what a PKCS#11 token offers, defaults and refuses to a file. With that file as --profile, a cluster behaves like
-    /// the token.
+    /// Checks which mechanisms a PKCS#11 token supports, which defaults it applies and which calls it
+    /// rejects, and writes the results to a twin file. Pass that file to --profile to create a twin: a
+    /// cluster that imitates the token.
     #[command(after_help = probe::HELP)]
     Probe(Probe),
-    /// Stop the daemon; its data directory keeps clusters and keys
+    /// Stop the daemon, keeping its clusters and keys
+    ///
+    /// The clusters stay in the data directory, and `strongroom up` starts them again.
     Down(HomeOption),
-    /// Show the daemon and its clusters
+    /// Show the daemon, its clusters, and any problems
     Status(Status),
     /// Print the path of the PKCS#11 module
     ModulePath,
     /// Run the daemon in the foreground
     ///
-    /// Serves all clusters of the data directory until it gets SIGTERM or SIGINT. It logs to standard error;
-    /// STRONGROOM_LOG sets the level: error, warn, info, debug or trace.
+    /// Serves all clusters in the data directory until the process receives SIGTERM or SIGINT. The log goes
+    /// to standard error, and STRONGROOM_LOG sets its level: error, warn, info, debug or trace.
     Serve(Serve),
-    /// Manage users
+    /// Create, list, change and delete users
     #[command(subcommand, after_help = user::HELP)]
     User(UserCommand),
     /// Create, list, change, share, wrap and delete keys
@@ -218,88 +231,89 @@ pub(crate) enum Command {
     /// Sign data and verify signatures
     #[command(subcommand, after_help = crypto::HELP)]
     Crypto(CryptoCommand),
-    /// Manage quorum approvals (M of N)
+    /// Manage operations that several users must approve (M of N)
     #[command(subcommand, after_help = quorum::HELP)]
     Quorum(QuorumCommand),
-    /// Activate or delete a cluster; manage its certificates
+    /// Activate or delete a cluster, or manage its certificates
     #[command(subcommand, after_help = cluster::HELP)]
     Cluster(ClusterCommand),
-    /// Write the client configuration: addresses and certificates
+    /// Set the node addresses and certificates that clients use
     ///
-    /// Accepts the options of CloudHSM's configure-pkcs11, configure-cli, configure-dyn, configure-jce,
+    /// Accepts the same options as CloudHSM's configure-pkcs11, configure-cli, configure-dyn, configure-jce,
     /// configure-ksp and configure-openssl-provider.
     #[command(after_help = configure::HELP)]
     Configure(Box<Configure>),
-    /// Log in, for the next commands of interactive mode
+    /// Log in (for interactive mode)
     #[command(after_help = login::LOGIN_HELP)]
     Login(Login),
-    /// Log out, in interactive mode
+    /// Log out (for interactive mode)
     Logout(ClusterSelector),
-    /// Run several commands with one login
+    /// Start interactive mode, to run several commands with one login
     #[command(after_help = login::INTERACTIVE_HELP)]
     Interactive(Interactive),
-    /// End interactive mode
+    /// Leave interactive mode
     #[command(alias = "exit")]
     Quit,
-    /// Print a script that completes these commands in a shell
+    /// Print a tab completion script for a shell
     ///
-    /// In bash, zsh and fish, Tab also offers the clusters, nodes, backups, users and keys of the running daemon. It never logs in.
+    /// In bash, zsh and fish, Tab also completes the running daemon's clusters, nodes, backups, users and
+    /// keys. Completion never logs in.
     #[command(after_help = completions::HELP)]
     Completions {
         #[command(flatten)]
         shell: Completions,
     },
-    /// Write a manual page for each command
+    /// Write a man page for each command
     Manuals {
-        /// Existing directory for the pages
+        /// Directory to write the pages to; it must exist
         #[arg(value_name = "FOLDER")]
         folder: PathBuf,
     },
-    /// List, add and remove the nodes of a cluster
+    /// List, add and remove a cluster's nodes
     #[command(subcommand, after_help = node::NODE_HELP)]
     Node(NodeCommand),
-    /// Create an invitation for another machine to join
+    /// Create an invitation that lets another machine join
     #[command(after_help = machines::INVITE_HELP)]
     Invite(HomeOption),
-    /// Serve the clusters of other machines here, too
+    /// Accept an invitation, and serve the shared clusters here too
     #[command(after_help = machines::JOIN_HELP)]
     Join(Join),
     /// Move clusters between the data directory and etcd
     #[command(subcommand, after_help = machines::STORE_HELP)]
     Store(StoreCommand),
-    /// Make calls and nodes fail, to test applications
+    /// Inject failures into calls and nodes, to test an application
     #[command(subcommand, after_help = fault::HELP)]
     Fault(FaultCommand),
-    /// Record and analyze the PKCS#11 calls of applications
+    /// Record and analyze applications' PKCS#11 calls
     #[command(subcommand, after_help = trace::HELP)]
     Trace(TraceCommand),
-    /// Start the console, and print its address for a browser
+    /// Start the web console, and print its address
     ///
-    /// The console shows clusters, calls, keys and faults. The command opens no browser. The console starts again with the daemon, at the
-    /// same address, until `strongroom console --stop`.
+    /// The console shows clusters, calls, keys and faults. Open the printed address in a browser. The console
+    /// restarts with the daemon, at the same address, until you run `strongroom console --stop`.
     Console(Console),
-    /// Show, check and export the audit logs of nodes
+    /// Show, verify and export the nodes' audit logs
     #[command(subcommand, after_help = audit::HELP)]
     Audit(AuditCommand),
-    /// Create, check and restore backups
+    /// Create, verify and restore backups
     #[command(subcommand, after_help = backup::HELP)]
     Backup(BackupCommand),
-    /// Rotate the keys that protect the data and the backups
+    /// Rotate the keys that encrypt the stored data and the backups
     #[command(subcommand, after_help = root_keys::HELP)]
     RootKeys(RootKeysCommand),
-    /// Confirm the time after a clock jump
+    /// Confirm the system time after the clock has jumped
     #[command(subcommand, after_help = clock::HELP)]
     Clock(ClockCommand),
-    /// Register the key storage provider, on Windows
+    /// Register or unregister the Windows key storage provider
     #[command(subcommand, after_help = ksp::HELP)]
     Ksp(KspCommand),
-    /// Take SoftHSM's place, for tests that were written for it
+    /// Replace SoftHSM's library, to run tests written for SoftHSM
     #[command(subcommand, after_help = softhsm::HELP)]
     Softhsm(SoftHsmCommand),
-    /// Provide /opt/cloudhsm, for scripts written for CloudHSM
+    /// Set up /opt/cloudhsm, to run scripts written for CloudHSM
     #[command(subcommand, after_help = cloudhsm::HELP)]
     Cloudhsm(CloudHsmCommand),
-    /// Import the tokens of other software
+    /// Import tokens from SoftHSM
     #[command(subcommand, after_help = import::HELP)]
     Import(ImportCommand),
 }

@@ -20,65 +20,69 @@ pub(crate) struct NewCluster {
     /// Name of the cluster
     #[arg(long, value_name = "NAME", default_value = "default")]
     pub(crate) cluster: String,
-    /// Label of the token, such as "My Token" [default: the name, or hsm1]
+    /// Token label that applications see, such as "My Token". The default is the cluster's name, or hsm1 with
+    /// the `cloudhsm` profile
     #[arg(long, value_name = "LABEL")]
     pub(crate) token_label: Option<String>,
-    /// Create the tokens, keys and certificates that a TOML file lists
+    /// Create the tokens, keys and certificates that this seed file (TOML) lists
     #[arg(long, value_name = "FILE", conflicts_with_all = ["uninitialized", "own_ca"])]
     pub(crate) seed: Option<PathBuf>,
     /// Number of nodes, 1 to 28 [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=28))]
     pub(crate) nodes: Option<u16>,
-    /// standard, cloudhsm, strict or a twin's file [default: standard]
+    /// Rules that the cluster follows: standard, cloudhsm (behave like AWS CloudHSM), strict, or a twin file
+    /// from `strongroom probe` [default: standard]
     #[arg(long, value_name = "PROFILE", value_parser = parse::<ProfileArg>)]
     pub(crate) profile: Option<ProfileArg>,
-    /// Let a twin copy its device's weaker key protection
+    /// With a twin file: also imitate the device where it protects keys less than Strongroom does
     #[arg(long, requires = "profile")]
     pub(crate) weak_defaults: bool,
-    /// hsm1.medium or hsm2m.medium [default: hsm2m.medium]
+    /// HSM type to imitate: hsm1.medium or hsm2m.medium [default: hsm2m.medium]
     #[arg(long, value_name = "TYPE", value_parser = parse::<HsmType>, requires = "profile")]
     pub(crate) hsm_type: Option<HsmType>,
-    /// FIPS or NON_FIPS [default: FIPS]
+    /// Cluster mode: FIPS or NON_FIPS [default: FIPS]
     #[arg(long, value_name = "MODE", value_parser = parse::<Mode>, requires = "profile")]
     pub(crate) mode: Option<Mode>,
-    /// Turn one CloudHSM behavior on or off
+    /// Turn a quirk (a single CloudHSM behavior) on or off
     #[arg(long = "quirk", value_name = "NAME=on|off", value_parser = parse::<QuirkSwitch>, requires = "profile")]
     pub(crate) quirks: Vec<QuirkSwitch>,
-    /// Password of the officer `admin`; - reads standard input
+    /// Password of the officer `admin`, or - to read it from standard input
     #[arg(long, value_name = "P", conflicts_with_all = ["uninitialized", "own_ca"])]
     pub(crate) officer_password: Option<PasswordArg>,
-    /// Crypto user to create; - reads the password from standard input
+    /// Create a crypto user, who owns and uses keys. Omit the password to generate one, or pass - to read it
+    /// from standard input
     #[arg(long = "crypto-user", value_name = "NAME:PASSWORD", value_parser = parse::<NewUser>, conflicts_with_all = ["uninitialized", "own_ca"])]
     pub(crate) crypto_users: Vec<NewUser>,
-    /// Officer to create beside `admin`; all officers then get approval keys
+    /// Create an officer, who manages users, in addition to `admin`. Also generates quorum approval keys for
+    /// all officers
     #[arg(long = "officer", value_name = "NAME[:PASSWORD]", value_parser = parse::<NewUser>, conflicts_with_all = ["uninitialized", "own_ca"])]
     pub(crate) officers: Vec<NewUser>,
-    /// Number of officers who must approve changes to users, quorums and trust
+    /// Number of officers who must approve changes to users, quorums and trust anchors
     #[arg(long, value_name = "M", conflicts_with_all = ["uninitialized", "own_ca"])]
     pub(crate) quorum: Option<u8>,
-    /// Allow or forbid `user reset-password` [default: allow only under standard]
+    /// Allow or forbid `user reset-password`. By default, the `cloudhsm` and `strict` profiles forbid it
     #[arg(long, value_name = "allow|forbid", hide_possible_values = true)]
     #[arg(value_parser = PossibleValuesParser::new(["allow", "forbid"]).map(|word| word == "allow"))]
     pub(crate) password_reset: Option<bool>,
-    /// Fault plan to load: which PKCS#11 calls fail, and how
+    /// Load a fault plan, which says which PKCS#11 calls fail, and how
     #[arg(long, value_name = "FILE")]
     pub(crate) faults: Option<PathBuf>,
-    /// Let other users and containers inject faults; over TLS at port 2222
+    /// Let other users and containers inject faults; over TLS they connect to PORT, by default 2222
     #[arg(long, value_name = "PORT", num_args = 0..=1, require_equals = true)]
     pub(crate) remote_faults: Option<Option<u16>>,
     /// Let remote faults also affect other clusters and the AWS APIs
     #[arg(long, requires = "remote_faults")]
     pub(crate) daemon_wide_faults: bool,
-    /// Limit each node to the speed of one HSM: hsm1.medium or hsm2m.medium
+    /// Limit each node to the speed of a real HSM: hsm1.medium or hsm2m.medium
     #[arg(long, value_name = "TYPE", value_parser = parse::<HsmType>)]
     pub(crate) capacity: Option<HsmType>,
     /// Also accept clients over TLS
     #[arg(long)]
     pub(crate) listen: bool,
-    /// Create no users; the token waits for C_InitToken
+    /// Create no users, so that an application can call C_InitToken
     #[arg(long)]
     pub(crate) uninitialized: bool,
-    /// Create no users, and let your own CA certify the cluster
+    /// Create no users, and wait for a cluster certificate signed by your own CA
     #[arg(long)]
     pub(crate) own_ca: bool,
 }
@@ -128,7 +132,7 @@ impl FromStr for ProfileArg {
         match text.parse() {
             Ok(profile) => Ok(Self::BuiltIn(profile)),
             Err(_) if text.contains(['/', '.']) || Path::new(text).is_file() => Ok(Self::Twin(text.into())),
-            Err(error) => Err(Error { message: format!("{}, or a twin's file", error.message), ..error }),
+            Err(error) => Err(Error { message: format!("{}, or a twin file", error.message), ..error }),
         }
     }
 }

@@ -17,10 +17,10 @@ pub(crate) enum OutputFormat {
 
 #[derive(Debug, Args)]
 pub(crate) struct FormatOptions {
-    /// Print JSON, as in a pipe
+    /// Print JSON (the default in a pipe)
     #[arg(long, global = true)]
     json: bool,
-    /// Print text, as on a terminal
+    /// Print text (the default on a terminal)
     #[arg(long, global = true)]
     human: bool,
 }

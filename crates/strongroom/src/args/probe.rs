@@ -12,26 +12,27 @@ use super::{ProfileArg, parse};
 pub(super) const HELP: &str = "\
 Examples:
   strongroom probe --module libvendor.so --token test --output device.toml
-      probes the token; the PIN comes from STRONGROOM_PROBE_PIN or a prompt
+      probe the token `test`; the PIN comes from STRONGROOM_PROBE_PIN or a prompt
   strongroom probe compare device.toml
-      shows how it differs from the profile standard
+      show how the token differs from the `standard` profile
   strongroom run --profile device.toml pytest
-      runs tests with its twin
+      run tests with a cluster that imitates the token
 
-On an empty token, the probe creates and deletes thousands of objects. Any other token is only read.";
+On an empty token, the probe creates and deletes thousands of objects. If the token already contains
+objects, the probe only reads its description and mechanisms, unless you pass --allow-non-empty.";
 
 #[derive(Debug, Args)]
 #[command(subcommand_negates_reqs = true)]
 pub(crate) struct Probe {
     #[command(subcommand)]
     pub(crate) command: Option<ProbeCommand>,
-    /// PKCS#11 module of the device
+    /// The device's PKCS#11 module
     #[arg(long, value_name = "FILE", required = true)]
     pub(crate) module: Option<PathBuf>,
     /// Label or serial number of the token [default: the only one]
     #[arg(long, value_name = "LABEL")]
     pub(crate) token: Option<String>,
-    /// File to write; an unfinished one is continued
+    /// Twin file to write; if it's from an interrupted probe, the probe resumes
     #[arg(long, value_name = "FILE", required = true)]
     pub(crate) output: Option<PathBuf>,
     /// Also create token objects, and delete them again
@@ -40,16 +41,16 @@ pub(crate) struct Probe {
     /// Only read the token's description and mechanisms; needs no PIN
     #[arg(long, conflicts_with_all = ["token_objects", "allow_non_empty"])]
     pub(crate) read_only: bool,
-    /// Create objects on a token that has others; a card may overwrite keys
+    /// Create objects even if the token isn't empty; a smart card may overwrite existing keys
     #[arg(long)]
     pub(crate) allow_non_empty: bool,
-    /// Ask fewer questions, for slow devices
+    /// Run fewer checks, for slow devices
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Timeout of one question [default: 5m; 30s for most calls]
+    /// Time limit for each check [default: 5m; 30s for most calls]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) timeout: Option<Duration>,
-    /// String for pReserved of C_Initialize, as NSS needs it
+    /// String to pass to C_Initialize in pReserved, which NSS requires
     #[arg(long, value_name = "TEXT")]
     pub(crate) init_args: Option<String>,
     /// Don't ask for confirmation
@@ -61,13 +62,13 @@ pub(crate) struct Probe {
 pub(crate) enum ProbeCommand {
     /// Show how two devices differ
     ///
-    /// Begins with what only the first refuses. Each device is a file, or one of the profiles standard,
-    /// cloudhsm and strict.
+    /// Each device is a twin file, or one of the profiles `standard`, `cloudhsm` and `strict`. The output
+    /// starts with the calls that only the first device rejects.
     Compare {
-        /// File of a device
+        /// Twin file of the first device
         #[arg(value_name = "FILE", value_parser = parse::<ProfileArg>)]
         first: ProfileArg,
-        /// File of another device, or a profile
+        /// Twin file or profile to compare it with
         #[arg(value_name = "OTHER", value_parser = parse::<ProfileArg>, default_value = "standard")]
         second: ProfileArg,
         /// Show all differences, not only the first of each kind

@@ -13,26 +13,30 @@ use super::{Access, ApprovalOption, ClusterSelector, parse};
 pub(super) const HELP: &str = "\
 Examples:
   strongroom up --officer olga --officer peter --quorum 2
-      creates three officers with approval keys, of whom two must approve
+      create three officers (admin, olga and peter), and require two approvals
   strongroom quorum request bob.json
   strongroom quorum approve bob.json --approver olga
   strongroom quorum approve bob.json --approver peter
-  strongroom user create --username bob --role crypto-user --approval bob.json";
+  strongroom user create --username bob --role crypto-user --approval bob.json
+
+With a quorum, an operation such as creating a user needs the approval of several users. Write a request to
+a file, have the approvers sign it, and pass the file to the operation's command with --approval.";
 
 const TOKEN_SIGN_HELP: &str = concat!(
     "\
 Examples:
   strongroom quorum token-sign list-quorum-values
   strongroom quorum token-sign set-quorum-value --service user --value 2
-      two officers must approve before a user is created or deleted
+      require two officers' approval to create or delete a user
   strongroom quorum token-sign set-quorum-value --service quorum --value 2
-      and before a value changes; set this one last
+      also require it to change a quorum value; set this value last
   strongroom quorum token-sign sign --token token.json --private-key olga.pem --approver olga
-      approves a token, on any machine
+      approve a token; this works on any machine
 
-In `strongroom interactive`, because a token ends with the login that generated it:
+Run the following commands in `strongroom interactive`, because a token is valid only during the login that
+generated it:
   quorum token-sign generate --service registration --token register.json
-      a challenge of each node, to register the key of an approver
+      request a challenge from each node, to register an approver's key
   quorum token-sign sign --token register.json --private-key mine.pem
   user change-quorum token-sign register --public-key mine.pub --signed-token register.json
   quorum token-sign generate --service user --token token.json
@@ -48,28 +52,30 @@ In `strongroom interactive`, because a token ends with the login that generated 
 pub(crate) enum QuorumCommand {
     /// Request approval for one operation
     ///
-    /// The request is a quorum token that outlasts this command. The same user passes it to a later command
-    /// with --approval. It expires after ten minutes by default.
+    /// Writes a request (a quorum token) to FILE. Once enough users have approved it, the user who requested
+    /// it passes the file to the operation's command with --approval. By default, a request expires after ten
+    /// minutes.
     Request {
         #[command(flatten)]
         access: Access,
-        /// File for the request; it must not exist
+        /// File to write the request to; it must not exist yet
         #[arg(value_name = "FILE")]
         token: PathBuf,
-        /// user, quorum, cluster, key-usage or key-management
+        /// Kind of operation: user, quorum, cluster, key-usage or key-management
         #[arg(long, value_name = "SERVICE", value_parser = parse::<Service>, default_value = "user")]
         service: Service,
-        /// Filter for exactly one key, for key-usage and key-management
+        /// Key that the operation applies to, as attr.NAME=VALUE or key-reference=0x...; only for key-usage
+        /// and key-management
         #[arg(long, value_name = "FILTER", num_args = 1..)]
         filter: Vec<String>,
     },
     /// Approve a request; needs no login
     Approve(Approve),
-    /// Register your approval key
+    /// Register the key that you sign approvals with
     Register {
         #[command(flatten)]
         access: Access,
-        /// File with your RSA-2048 private key; the cluster gets only the public key
+        /// File with your RSA-2048 private key; only the public key is sent to the cluster
         #[arg(long, value_name = "FILE")]
         private_key: PathBuf,
     },
@@ -82,48 +88,49 @@ pub(crate) enum QuorumCommand {
 pub(crate) struct Approve {
     #[command(flatten)]
     pub(crate) selector: ClusterSelector,
-    /// File of the request, which gets the signature
+    /// File with the request; your signature is added to it
     #[arg(value_name = "FILE")]
     pub(crate) token: PathBuf,
     /// Your user name
     #[arg(long, value_name = "NAME", value_parser = parse::<UserName>)]
     pub(crate) approver: UserName,
-    /// File with your RSA-2048 private key [default: the key that `up` has saved]
+    /// File with your RSA-2048 private key [default: the key that `up` saved]
     #[arg(long, value_name = "FILE")]
     pub(crate) private_key: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenSignCommand {
-    /// Generate a token for approvers to sign
+    /// Generate a quorum token for approvers to sign
     Generate {
         #[command(flatten)]
         access: Access,
-        /// user, quorum, cluster, key-usage, key-management or registration
+        /// Kind of operation: user, quorum, cluster, key-usage, key-management or registration
         #[arg(long, value_name = "SERVICE", value_parser = parse::<Purpose>)]
         service: Purpose,
-        /// File for the token; it must not exist
+        /// File to write the token to; it must not exist yet
         #[arg(long, value_name = "FILE")]
         token: PathBuf,
-        /// Filter for exactly one key, for key-usage and key-management
+        /// Key that the operation applies to, as attr.NAME=VALUE or key-reference=0x...; only for key-usage
+        /// and key-management
         #[arg(long, value_name = "FILTER", num_args = 1..)]
         filter: Vec<String>,
     },
     /// Sign a token file with a private key; needs no cluster
     ///
-    /// The file has a quorum token, a registration, or the challenges for a second factor. The command adds
-    /// the signatures to it, and prints who requests what.
+    /// The file can contain a quorum token, a key registration, or the challenges for a second factor. The
+    /// command adds your signatures to the file, and prints who is requesting what.
     Sign(SignToken),
-    /// List the unused tokens
+    /// List the quorum tokens that haven't been used yet
     List {
         #[command(flatten)]
         access: Access,
     },
-    /// Delete tokens
+    /// Delete quorum tokens
     Delete {
         #[command(flatten)]
         access: Access,
-        /// user: your own tokens; all: those of all users, for officers
+        /// user: your own tokens; all: every user's tokens (officers only)
         #[arg(long, value_name = "SCOPE")]
         scope: Scope,
     },
@@ -142,7 +149,7 @@ pub(crate) enum TokenSignCommand {
     SetQuorumValue {
         #[command(flatten)]
         access: Access,
-        /// user, quorum or cluster; a key's value is set when it's created
+        /// Kind of operation: user, quorum or cluster. A key's quorum values are set when the key is created
         #[arg(long, value_name = "SERVICE", value_parser = parse::<Service>)]
         service: Service,
         /// Number of approvals, 2 to 8; 1 turns the quorum off
@@ -155,10 +162,10 @@ pub(crate) enum TokenSignCommand {
     SetTimeout {
         #[command(flatten)]
         access: Access,
-        /// Seconds until a token must be approved
+        /// Time allowed for approving a new token, in seconds
         #[arg(long, value_name = "SECONDS", required_unless_present = "approved")]
         generated: Option<u32>,
-        /// Seconds until an approved token must be used
+        /// Time allowed for using an approved token, in seconds
         #[arg(long, value_name = "SECONDS")]
         approved: Option<u32>,
     },
@@ -166,16 +173,16 @@ pub(crate) enum TokenSignCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct SignToken {
-    /// Token file, which gets the signatures
+    /// Token file; your signatures are added to it
     #[arg(long, value_name = "FILE")]
     pub(crate) token: PathBuf,
     /// File with your RSA-2048 private key, in PEM or DER
     #[arg(long, value_name = "FILE", required_unless_present = "dry_run")]
     pub(crate) private_key: Option<PathBuf>,
-    /// Your user name, to approve a quorum token
+    /// Your user name; required to approve a quorum token
     #[arg(long, value_name = "NAME", value_parser = parse::<UserName>)]
     pub(crate) approver: Option<UserName>,
-    /// Only print what the file requests
+    /// Print what the file requests, without signing it
     #[arg(long)]
     pub(crate) dry_run: bool,
 }

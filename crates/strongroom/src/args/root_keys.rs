@@ -9,29 +9,29 @@ use super::HomeOption;
 
 pub(super) const HELP: &str = "\
 Examples:
-  strongroom root-keys rotate                  replace root.key and maker.key
-  strongroom root-keys generate --to new-keys  for keys that are kept elsewhere
-  strongroom root-keys rotate --keys new-keys";
+  strongroom root-keys rotate                   replace root.key and maker.key with random keys
+  strongroom root-keys generate --to new-keys   generate keys first, if you store them outside the data directory
+  strongroom root-keys rotate --keys new-keys   then switch to those keys";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RootKeysCommand {
     /// Replace root.key and maker.key while applications keep running
     ///
-    /// The daemon keeps the former keys, sealed under the new ones, so old backups stay readable. Then it
-    /// makes a backup. Store that backup and copies of the new keys.
+    /// The daemon keeps the old keys, encrypted with the new ones, so that existing backups stay readable. It
+    /// then creates a backup. Store that backup and copies of the new keys in a safe place.
     Rotate {
         #[command(flatten)]
         home: HomeOption,
         /// Directory with the new root.key and maker.key [default: random keys]
         #[arg(long, value_name = "FOLDER")]
         keys: Option<PathBuf>,
-        /// Give up the keys of another machine's rotation, because they are lost
+        /// Rotate even though another machine has rotated to keys that are now lost
         #[arg(long)]
         force: bool,
     },
     /// Write a random root.key and maker.key to a directory
     Generate {
-        /// Directory for the two files, which must not exist yet
+        /// Directory to write to; the two files must not exist yet
         #[arg(long, value_name = "FOLDER")]
         to: PathBuf,
     },

@@ -25,42 +25,49 @@ Examples:
   strongroom run --jce -- java -jar application.jar
   strongroom run -- sh -c 'pkcs11-tool --module $PKCS11_MODULE --list-slots'
 
-The command finds the cluster through these variables:
+`run` sets these environment variables, so that COMMAND can find the cluster:
   STRONGROOM_CONFIG, STRONGROOM_HOME, STRONGROOM_TOKEN_LABEL, STRONGROOM_SLOT, STRONGROOM_MODULE
-      for the module and for `strongroom`
+      for Strongroom's PKCS#11 module and the `strongroom` command
   STRONGROOM_ROLE, STRONGROOM_PIN
-      the crypto user whom `strongroom` logs in as
+      the crypto user that `strongroom` commands log in as
   STRONGROOM_OFFICER_PIN
-      the officer, as user:password
+      the officer's PIN, as user:password
   STRONGROOM_HSM_IP, STRONGROOM_HSM_CA_CERT
-      with --listen, for -a and --hsm-ca-cert of the configure tools
+      with --listen: the values for the configure tools' -a and --hsm-ca-cert
   PKCS11_MODULE, PKCS11_MODULE_PATH, PKCS11_PROVIDER_MODULE, PYKCS11LIB, PKCS11_TOKEN_LABEL, PKCS11_PIN
-      for other clients
-  AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_KMS, AWS_REGION, AWS_ACCESS_KEY_ID
-      and others: with --aws, for AWS clients, which need no other setting
+      the module, token label and PIN, under the names that common PKCS#11 clients read
+  AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_KMS, AWS_REGION, AWS_ACCESS_KEY_ID and others
+      with --aws: everything that AWS clients need
   AWS_CA_BUNDLE
-      with --aws-https, the CA file that AWS clients must trust
+      with --aws-https: the CA file that AWS clients must trust
   CLOUDHSM_PIN, OPENSSL_ENGINES, OPENSSL_MODULES
-      with --openssl, for the engine and provider cloudhsm
+      with --openssl: for the `cloudhsm` OpenSSL engine and provider
   HSM_USER, HSM_PASSWORD
-      with --jce, for the implicit login of the Java provider CloudHSM
+      with --jce: for the implicit login of the `CloudHSM` Java provider
   GODEBUG
-      gets a random setting, so that `go test` reports no cached result
+      includes a random setting, so that `go test` doesn't report cached results
 
-The clusters that a test kit starts have only the options that their tests name.
+The options of `run` don't apply to clusters that a test fixture starts, such as the pytest plugin's. Set
+those options in the tests.
 
-The exit code is the command's, or 128 plus the number of the signal that ended it. It's 127 if there is no such command, 126 if it can't
-be run, and 125 if there is no cluster. With --fail-on-unfired, a command that succeeds gets 1 if a fault of any plan
-never fired, and 125 if that is unknown.
+`run` exits with COMMAND's exit code, or with one of these:
+  1      COMMAND succeeded, but --fail-on-unfired found a fault
+         that never fired
+  125    the cluster didn't start, or --fail-on-unfired can't tell
+         whether all faults fired
+  126    COMMAND couldn't be run
+  127    COMMAND wasn't found
+  128+N  COMMAND was killed by signal N
 
-Without a command, `run` prints how to use the cluster, as `up` does, and removes it when standard input ends. So a test
-framework in any language can have clusters that never outlive it.";
+Without COMMAND, `run` prints how to use the cluster, as `up` does, and deletes the cluster when standard
+input is closed. A test framework in any language can use this to start clusters that never outlive the
+tests.";
 
 #[derive(Debug, Args)]
 pub(crate) struct Run {
     #[command(flatten)]
     pub(crate) new_cluster: NewCluster,
-    /// Also serve AWS CloudHSM, KMS and Private CA, at a free port by default
+    /// Also serve the AWS CloudHSM, KMS and Private CA APIs, at ADDRESS or on a free port
     #[arg(long, value_name = "ADDRESS", value_parser = socket_address, num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
     #[arg(default_value_if("aws_https", "true", "127.0.0.1:0"))]
     #[arg(default_value_if("kms_seed", ArgPredicate::IsPresent, "127.0.0.1:0"))]
@@ -68,28 +75,28 @@ pub(crate) struct Run {
     /// Serve the AWS APIs over HTTPS, and set AWS_CA_BUNDLE; implies --aws
     #[arg(long)]
     pub(crate) aws_https: bool,
-    /// Create the KMS keys of a local-kms seed file; implies --aws
+    /// Create the KMS keys that a seed file in the format of local-kms lists; implies --aws
     #[arg(long, value_name = "FILE")]
     pub(crate) kms_seed: Option<PathBuf>,
-    /// Let OpenSSL find the engine and provider cloudhsm, and their PIN
+    /// Set up the `cloudhsm` OpenSSL engine and provider, including their PIN
     #[arg(long)]
     pub(crate) openssl: bool,
-    /// Let the Java provider CloudHSM log in as the crypto user
+    /// Log the `CloudHSM` Java provider in as the crypto user
     #[arg(long)]
     pub(crate) jce: bool,
-    /// Fail if a fault of a plan never fired
+    /// Fail if any fault in a fault plan never fired
     #[arg(long)]
     pub(crate) fail_on_unfired: bool,
-    /// Also start the console; print its address on standard error
+    /// Also start the web console, and print its address to standard error
     #[arg(long)]
     pub(crate) console: bool,
-    /// Also serve metrics for Prometheus, at a free port by default
+    /// Also serve Prometheus metrics, at ADDRESS or on a free port
     #[arg(long, value_name = "ADDRESS", value_parser = socket_address, num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
     pub(crate) metrics: Option<SocketAddr>,
-    /// Set an option of the module in client.toml, such as retry=off
+    /// Set a PKCS#11 module option in client.toml, such as retry=off
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub(crate) client: Vec<(String, Setting)>,
-    /// Hash passwords at full cost, as `up` does; logins are slower
+    /// Use strong password hashes, as `up` does; logins are slower
     #[arg(long)]
     pub(crate) secure_password_hashes: bool,
     /// Supervise the runs of a job; `strongroom explore` uses this
@@ -110,6 +117,6 @@ pub(super) fn reject_home_option(matches: &ArgMatches) -> Result<(), clap::Error
         return Ok(());
     }
 
-    let message = format!("`{name}` makes a temporary data directory; use `up --home` for one that stays");
+    let message = format!("`{name}` creates a temporary data directory; use `up --home` for a permanent one");
     Err(super::command().error(ErrorKind::ArgumentConflict, message))
 }

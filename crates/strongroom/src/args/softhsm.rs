@@ -7,45 +7,49 @@ use clap::{Args, Subcommand};
 
 pub(super) const HELP: &str = "\
 Examples:
-  strongroom softhsm on       run SoftHSM's programs on Strongroom
-  strongroom softhsm status   show which of the two answers
-  strongroom softhsm off      bring SoftHSM back
+  strongroom softhsm on       make programs that load SoftHSM use Strongroom
+  strongroom softhsm status   show whether SoftHSM mode is on
+  strongroom softhsm off      restore SoftHSM
 
-This is only for tests: whoever can read the directory of a new token has its keys, without a PIN.";
+Use SoftHSM mode only for tests: anyone who can read a new token's directory can read its keys without a
+PIN.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SoftHsmCommand {
-    /// Replace SoftHSM's library with Strongroom's module
+    /// Turn SoftHSM mode on: replace SoftHSM's library with Strongroom's module
     ///
-    /// Scripts, softhsm2.conf and softhsm2-util stay as they are. Each token gets a daemon that starts on
-    /// demand and ends by itself. The system's library needs root. Run the command again after an upgrade.
+    /// Your scripts, softhsm2.conf and softhsm2-util work unchanged. Each token has its own daemon, which
+    /// starts on demand and stops automatically. Replacing the system's library needs root. Run the command
+    /// again after an upgrade.
     On {
         #[command(flatten)]
         library: SoftHsmLibrary,
-        /// Continue although this machine has tokens of SoftHSM
+        /// Continue even if this machine already has SoftHSM tokens
         #[arg(long)]
         force: bool,
-        /// Also refuse what SoftHSM refuses, with its return codes
+        /// Reject the same calls as SoftHSM, with the same return codes
         ///
-        /// This probes SoftHSM's library with a temporary token, which takes 10 to 30 seconds.
+        /// To learn them, the command probes SoftHSM's library with a temporary token, which takes 10 to 30
+        /// seconds.
         #[arg(long)]
         strict: bool,
     },
-    /// Restore SoftHSM's library
+    /// Turn SoftHSM mode off: restore SoftHSM's library
     ///
-    /// SoftHSM can't use the tokens and keys that were created meanwhile. The command lists those tokens.
+    /// SoftHSM can't use tokens and keys that were created in SoftHSM mode. The command lists the affected
+    /// tokens.
     Off(SoftHsmLibrary),
-    /// Show who answers at SoftHSM's path, and the tokens
+    /// Show whether SoftHSM mode is on, and list the tokens
     Status(SoftHsmLibrary),
-    /// Run a command of strongroom with a token's daemon
+    /// Run a `strongroom` command on one token's daemon
     ///
-    /// This is for console, fault, trace, key, audit, status and down. SOFTHSM2_CONF says where the tokens
-    /// are.
+    /// Use this to run console, fault, trace, key, audit, status or down for a token in SoftHSM mode. The
+    /// command finds the tokens through SOFTHSM2_CONF.
     With {
         /// Label or serial number of the token
         #[arg(value_name = "TOKEN")]
         token: String,
-        /// Command and its arguments
+        /// `strongroom` command to run, with its arguments
         #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
         command: Vec<OsString>,
     },
@@ -53,7 +57,7 @@ pub(crate) enum SoftHsmCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct SoftHsmLibrary {
-    /// SoftHSM's library [default: each installed libsofthsm2.so]
+    /// Path of SoftHSM's library [default: every installed libsofthsm2.so]
     #[arg(long, value_name = "FILE")]
     pub(crate) path: Option<PathBuf>,
 }

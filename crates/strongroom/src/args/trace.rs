@@ -11,28 +11,30 @@ use super::{Choice, ClusterArgs, HomeOption};
 
 pub(super) const HELP: &str = "\
 Examples:
-  strongroom trace record > calls.jsonl     record until Ctrl-C
-  strongroom trace summary calls.jsonl
-  strongroom trace errors                   the last calls that failed, and why
+  strongroom trace record > calls.jsonl     record a trace until Ctrl-C
+  strongroom trace summary calls.jsonl      summarize the trace
+  strongroom trace errors                   show why recent calls failed
 
-To record one application only, name a file in its environment: STRONGROOM_TRACE=calls.jsonl. Recordings have no
+To trace a single application, set STRONGROOM_TRACE=calls.jsonl in its environment. Traces never contain
 passwords, keys or data.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TraceCommand {
     /// Print the PKCS#11 calls of all applications, until interrupted
     ///
-    /// Each call is a line of JSON.
+    /// Each call is one line of JSON. Redirect the output to create a trace file for `trace summary` or
+    /// `trace plans`.
     Record {
         #[command(flatten)]
         home: HomeOption,
-        /// Name of the cluster [default: the first in client.toml]
+        /// Cluster to use [default: the first in client.toml]
         #[arg(long, value_name = "NAME")]
         cluster: Option<String>,
     },
-    /// Show the last calls that failed, with the reasons
+    /// Show the most recent failed calls, and why they failed
     ///
-    /// This needs no recording: the daemon keeps the failed calls of the last hour.
+    /// You don't need to record a trace first, because the daemon remembers the calls that failed in the last
+    /// hour.
     Errors {
         /// Number of calls to show
         #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1000))]
@@ -40,24 +42,26 @@ pub(crate) enum TraceCommand {
         #[command(flatten)]
         selection: ClusterArgs,
     },
-    /// Summarize an application's calls, and suggest improvements
+    /// Summarize a trace file, and suggest improvements
     Summary {
-        /// Recording; - reads standard input
+        /// Trace file, or - to read standard input
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Print a fault plan for each failure of the recorded calls
+    /// Print a fault plan for each way in which the traced calls can fail
     ///
-    /// These are the plans that `strongroom explore` tries, by default error, outage, lost-reply, logout,
-    /// throttled and stale. Without a file, it prints a line when it has begun to record, and the plans when
-    /// standard input ends. The test kits use this.
+    /// These are the plans that `strongroom explore` tries. The default failures are error, outage,
+    /// lost-reply, logout, throttled and stale.
+    ///
+    /// Without FILE, the command records a trace itself. It prints one line when it's ready, and prints the
+    /// plans when standard input is closed. The test fixtures use this mode.
     Plans {
-        /// Recording; - reads standard input
+        /// Trace file, or - to read standard input
         #[arg(value_name = "FILE")]
         file: Option<PathBuf>,
         #[command(flatten)]
         home: HomeOption,
-        /// Name of the cluster [default: the first in client.toml]
+        /// Cluster to use [default: the first in client.toml]
         #[arg(long, value_name = "NAME", conflicts_with = "file")]
         cluster: Option<String>,
         #[command(flatten)]
@@ -72,7 +76,7 @@ pub(crate) struct Console {
     /// Loopback address to listen on; port 0 picks a free port
     #[arg(long, value_name = "ADDRESS", value_parser = socket_address, default_value = "127.0.0.1:0")]
     pub(crate) listen: SocketAddr,
-    /// Stop the console, and forget its address and token
+    /// Stop the console, and discard its address and access token
     #[arg(long, conflicts_with = "listen")]
     pub(crate) stop: bool,
 }

@@ -12,7 +12,7 @@ use crate::input::password::PasswordArg;
 pub(super) const HELP: &str = concat!(
     "\
 Examples:
-  strongroom user create --username bob --role crypto-user      ask for a password
+  strongroom user create --username bob --role crypto-user      prompt for the new user's password
   strongroom user change-password --username bob --role crypto-user --password - < file
   strongroom user list
   strongroom user delete --username bob --role crypto-user
@@ -40,25 +40,26 @@ pub(crate) enum UserCommand {
         #[command(flatten)]
         access: Access,
     },
-    /// Set the password of a user, and unlock the user
+    /// Change a user's password, and unlock the user
     ///
-    /// If secrets.json has the user's password, the command saves the new one there.
+    /// If the old password is saved in secrets.json, the command saves the new password there too.
     ChangePassword {
         #[command(flatten)]
         user: UserWithPassword,
-        /// Also remove the second factor of the user
+        /// Also remove the user's second factor
         #[arg(long)]
         deregister_mfa: bool,
         /// Also remove the user's quorum approval key
         #[arg(long)]
         deregister_quorum: bool,
     },
-    /// Set a password and unlock the user as the daemon's owner; needs no login
+    /// Reset a user's password and unlock the user, without logging in
     ///
-    /// The audit log records it. A cluster refuses it while it has a quorum, or if it was created with
-    /// --password-reset forbid, which is the default under the profiles cloudhsm and strict.
+    /// Only the daemon's owner can do this, and the audit log records it. A cluster denies the reset while it
+    /// has a quorum, or if it was created with --password-reset forbid, which is the default with the
+    /// `cloudhsm` and `strict` profiles.
     ResetPassword(ResetPassword),
-    /// Set up or remove a second factor
+    /// Set up or remove a second factor (MFA)
     #[command(subcommand)]
     ChangeMfa(ChangeMfa),
     /// Register your quorum approval key
@@ -66,11 +67,12 @@ pub(crate) enum UserCommand {
     ChangeQuorum(ChangeQuorum),
     /// Update a user on all nodes, or copy the user to a cloned cluster
     ///
-    /// Only officers can do this. To copy the user, name both clusters. One must be restored from a backup of the other,
-    /// or both from the same backup. The user keeps the password, the approver's key and the second factor.
+    /// Only officers can do this. To copy the user, pass --source-cluster-id and --destination-cluster-id.
+    /// The clusters must be clones: one was restored from a backup of the other, or both from the same
+    /// backup. The copy has the same password, approval key and second factor.
     ///
-    /// The officer logs in to both clusters. DESTINATION_STRONGROOM_ROLE and DESTINATION_STRONGROOM_PIN (user:password)
-    /// set another login for the destination.
+    /// The command logs in to both clusters. To use a different login for the destination, set
+    /// DESTINATION_STRONGROOM_ROLE and DESTINATION_STRONGROOM_PIN (user:password).
     Replicate {
         #[command(flatten)]
         user: User,
@@ -88,7 +90,7 @@ pub(crate) struct User {
     /// Name of the user
     #[arg(long, value_name = "NAME", value_parser = parse::<UserName>)]
     pub(crate) username: UserName,
-    /// Role of the user: admin or crypto-user
+    /// Role of the user: admin (an officer) or crypto-user
     #[arg(long, value_name = "ROLE", value_parser = parse::<Role>)]
     pub(crate) role: Role,
 }
@@ -97,7 +99,7 @@ pub(crate) struct User {
 pub(crate) struct UserWithPassword {
     #[command(flatten)]
     pub(crate) user: User,
-    /// New password; - reads it from standard input [default: ask for it]
+    /// New password, or - to read it from standard input [default: prompt]
     #[arg(long, value_name = "P")]
     pub(crate) password: Option<PasswordArg>,
     #[command(flatten)]
@@ -111,13 +113,13 @@ pub(crate) struct ResetPassword {
     /// Name of the user
     #[arg(long, value_name = "NAME", value_parser = parse::<UserName>)]
     pub(crate) username: UserName,
-    /// Role of the user: admin or crypto-user
+    /// Role of the user: admin (an officer) or crypto-user
     #[arg(long, value_name = "ROLE", value_parser = parse::<Role>)]
     pub(crate) role: Role,
-    /// New password; - reads it from standard input [default: ask for it]
+    /// New password, or - to read it from standard input [default: prompt]
     #[arg(long, value_name = "P")]
     pub(crate) password: Option<PasswordArg>,
-    /// Also remove the second factor of the user
+    /// Also remove the user's second factor
     #[arg(long)]
     pub(crate) deregister_mfa: bool,
 }
@@ -135,14 +137,17 @@ pub(crate) struct ReplicationClusters {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChangeMfa {
-    /// Sign a challenge of each node with an RSA-2048 key
+    /// Use an RSA-2048 key as the second factor
     ///
-    /// The command writes the challenges to --token, then asks for the file with the signatures and for the public key.
-    /// The user also approves with this key, and removing the second factor removes it.
+    /// The command writes a challenge from each node to the file in --token. Sign that file with your private
+    /// key. The command then prompts for the signed file and for your public key.
+    ///
+    /// The same key also becomes the user's quorum approval key, so removing the second factor removes the
+    /// approval key too.
     TokenSign {
         #[command(flatten)]
         user: User,
-        /// File for the challenges to sign; it must not exist
+        /// File to write the challenges to; it must not exist yet
         #[arg(long, value_name = "FILE", required_unless_present = "deregister")]
         token: Option<PathBuf>,
         /// Also set a new password
@@ -161,7 +166,7 @@ pub(crate) enum ChangeMfa {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChangeQuorum {
-    /// Manage approvals by signed tokens
+    /// Manage the key that you sign quorum tokens with
     #[command(subcommand)]
     TokenSign(ChangeQuorumTokenSign),
 }
@@ -172,10 +177,10 @@ pub(crate) enum ChangeQuorumTokenSign {
     Register {
         #[command(flatten)]
         access: Access,
-        /// Public key, RSA-2048, in PEM
+        /// File with your RSA-2048 public key, in PEM
         #[arg(long, value_name = "FILE")]
         public_key: PathBuf,
-        /// Signed file of `quorum token-sign generate --service registration`
+        /// File from `quorum token-sign generate --service registration`, signed with your private key
         #[arg(long, value_name = "FILE")]
         signed_token: PathBuf,
     },

@@ -17,7 +17,7 @@ pub(super) enum ValueError {
     #[error("{}", .0.message)]
     Rejected(Error),
     /// Holds the text that isn't a valid sequence number.
-    #[error("{0} isn't the number of a record, such as 28 or 0x1c")]
+    #[error("{0} isn't a record number, such as 28 or 0x1c")]
     SequenceNumber(String),
     #[error("write a duration such as 90s, 10m or 2h, of at most 7 days")]
     Duration,

@@ -10,7 +10,7 @@ pub(super) const COMMANDS: [Group; 6] = [
     ("Daemon and clusters", "up status module-path console down serve node cluster"),
     ("Testing applications", "run explore fault trace probe softhsm cloudhsm"),
     ("Users and keys", "user key crypto quorum interactive login logout quit"),
-    ("Operation", "backup root-keys clock audit configure ksp import"),
+    ("Administration", "backup root-keys clock audit configure ksp import"),
     ("Several machines", "invite join store"),
     ("Help", "completions manuals help"),
 ];
@@ -32,14 +32,14 @@ const NEW_CLUSTER: &[Group] = &[
     ("Users", "crypto-user officer officer-password quorum password-reset uninitialized own-ca"),
     ("With --profile cloudhsm", "hsm-type mode quirk"),
     ("Access for applications", "listen aws aws-https aws-env-credentials kms-seed openssl jce client"),
-    ("Tests and observation", "faults remote-faults daemon-wide-faults capacity console metrics"),
+    ("Faults and monitoring", "faults remote-faults daemon-wide-faults capacity console metrics"),
     ("Daemon", "foreground insecure-fast-password-hashes secure-password-hashes"),
     ("Several machines", "store store-ca store-cert store-key"),
 ];
 
 const EXPLORE: &[Group] = &[
-    ("What the command must do", "setup check expect"),
-    ("Choice of calls and failures", "calls failures thorough shard list"),
+    ("Setup and checks", "setup check expect"),
+    ("Calls and failures to try", "calls failures thorough shard list"),
     ("Earlier findings", "replay under shell failed"),
     ("Runs", "budget jobs timeout in-place test"),
     ("Results", "results known out html junit"),
@@ -52,8 +52,8 @@ const CONFIGURE: &[Group] = &[
         "Certificates",
         "hsm-ca-cert server-client-cert-file server-client-key-file client-cert-hsm-tls-file client-key-hsm-tls-file",
     ),
-    ("Failures of nodes", "default-retry-mode disable-key-availability-check enable-key-availability-check"),
-    ("Log of the module", "log-level log-type log-file log-rotation"),
+    ("Node failures", "default-retry-mode disable-key-availability-check enable-key-availability-check"),
+    ("Logging", "log-level log-type log-file log-rotation"),
     (
         "Keys and secrets",
         "enable-clear-key-extraction-in-software disable-clear-key-extraction-in-software \

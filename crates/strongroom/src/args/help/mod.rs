@@ -206,7 +206,7 @@ fn render_heading(name: &str) -> String {
 impl Entry {
     fn for_command(command: &Command) -> Self {
         let about = match command.get_name() {
-            "help" => "Print the help of a command".to_owned(),
+            "help" => "Print help for a command".to_owned(),
             _ => command.get_about().map(ToString::to_string).unwrap_or_default(),
         };
 

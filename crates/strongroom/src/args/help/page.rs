@@ -24,7 +24,7 @@ const PAGES: [(&str, &str); 22] = [
     ("console", "guides/console.md"),
     ("explore", "guides/explore.md"),
     ("fault", "guides/faults.md"),
-    ("import", "guides/softhsm-import.md"),
+    ("import", "guides/softhsm.md#importing-softhsm-tokens"),
     ("invite", "guides/several-machines.md"),
     ("join", "guides/several-machines.md"),
     ("key", "guides/keys-and-sharing.md"),

@@ -240,7 +240,8 @@ impl From<UnexpectedResponse> for CliError {
     fn from(_: UnexpectedResponse) -> Self {
         Self::new(
             ErrorCode::Version,
-            "the node's response can't be read; it may have another version than this command: run `strongroom status`",
+            "the node's response can't be read; the node may run a different version than this command: run \
+             `strongroom status`",
         )
     }
 }

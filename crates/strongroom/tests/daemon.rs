@@ -64,8 +64,8 @@ fn up_refuses_options_that_existing_cluster_lacks() {
         (vec!["--nodes", "3"], "it has 2 nodes, not 3"),
         (vec!["--profile", "strict"], "its profile is standard, not strict"),
         (vec!["--crypto-user", "web"], "it has no crypto-user web"),
-        (vec!["--crypto-user", "app:other-secret"], "app has another password"),
-        (vec!["--officer-password", "other-secret"], "the officer has another password"),
+        (vec!["--crypto-user", "app:other-secret"], "app has a different password"),
+        (vec!["--officer-password", "other-secret"], "the officer has a different password"),
     ] {
         let sentence = refusal(cluster.strongroom(&["up"]).args(&arguments));
         assert!(sentence.contains(expected), "{arguments:?}: {sentence}");
@@ -82,7 +82,7 @@ fn up_saves_right_passwords_and_reports_wrong_ones() {
     let up = |option: &str, value: &str| cluster.strongroom(&["up", option, value]);
     forget();
     let wrong = refusal(&mut up("--officer-password", "other-secret"));
-    assert!(wrong.contains("the officer has another password"), "{wrong}");
+    assert!(wrong.contains("the officer has a different password"), "{wrong}");
     let noted = data(&mut up("--officer-password", cluster.officer_password()));
     assert_eq!(noted["officer"]["username"], "admin");
 
@@ -120,7 +120,7 @@ fn a_daemon_that_is_stopped_holds_nobody_up() {
     let sentence = refusal(&mut cluster.strongroom(&["status"]));
     let took = begun.elapsed();
     signal("-CONT");
-    assert!(sentence.contains(&format!("process {}) hasn't answered", cluster.daemon_pid())), "{sentence}");
+    assert!(sentence.contains(&format!("process {}) hasn't responded", cluster.daemon_pid())), "{sentence}");
     assert!(took < Duration::from_secs(15), "{took:?}");
 }
 

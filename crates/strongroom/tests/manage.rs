@@ -225,7 +225,10 @@ fn long_lists_come_in_pages() {
     let table = |words: &[&str]| run(cluster.strongroom(&["key", "list", "--human"]).args(words)).stdout();
     assert_eq!(table(&[]).lines().count(), 1 + 7, "{}", table(&[]));
     let page = table(&["--max-items", "3"]);
-    assert!(page.ends_with(&format!("3 of 7 keys; the next: --starting-token {}\n", expected[2])), "{page}");
+    assert!(
+        page.ends_with(&format!("3 of 7 keys; for the next page, add --starting-token {}\n", expected[2])),
+        "{page}"
+    );
 }
 
 #[test]

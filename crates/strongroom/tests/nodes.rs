@@ -42,7 +42,7 @@ fn nodes_are_added_listed_and_removed() {
     assert_eq!(refused, "cluster default has no node 0; its nodes are 1, 2 (SR-NODE)");
     data(&mut cluster.strongroom(&["node", "remove", "1", "--cluster", "default"]));
     let refused = refusal(&mut cluster.strongroom(&["node", "remove", "2"]));
-    assert!(refused.starts_with("node 2 is the last of cluster default"), "{refused}");
+    assert!(refused.starts_with("node 2 is the last node of cluster default"), "{refused}");
     assert!(
         refused.contains("so it can't be removed") && refused.contains("strongroom node add"),
         "{refused}"
@@ -87,12 +87,12 @@ fn faults_are_made_shown_and_ended() {
     assert!(cluster.sockets()[1].exists());
     assert_eq!(fault(&["cut", "1"]), ill("cut", &["is disconnected from its cluster"]));
     assert_eq!(fault(&["heal", "1"]), well);
-    assert_eq!(fault(&["delay", "1", "15"]), ill("running", &["delays answers by 15 ms"]));
+    assert_eq!(fault(&["delay", "1", "15"]), ill("running", &["delays responses by 15 ms"]));
     assert_eq!(
         fault(&["throttle", "1", "50"]),
-        ill("running", &["delays answers by 15 ms", "answers 50 % of calls by busy"])
+        ill("running", &["delays responses by 15 ms", "responds \"busy\" to 50 % of calls"])
     );
-    assert_eq!(fault(&["delay", "1", "0"]), ill("running", &["answers 50 % of calls by busy"]));
+    assert_eq!(fault(&["delay", "1", "0"]), ill("running", &["responds \"busy\" to 50 % of calls"]));
     fault(&["drop", "1", "5"]);
     fault(&["hang", "1"]);
     fault(&["cut", "1"]);
@@ -100,8 +100,8 @@ fn faults_are_made_shown_and_ended() {
     let all = [
         "is disconnected from its cluster",
         "breaks the connections of 5 % of calls",
-        "answers 50 % of calls by busy",
-        "answers nothing",
+        "responds \"busy\" to 50 % of calls",
+        "doesn't respond",
     ];
     assert_eq!(steady(shown["clusters"][0]["nodes"][1].clone()), ill("cut", &all));
     let human = run(&mut cluster.strongroom(&["status", "--human"])).stdout();

@@ -191,7 +191,7 @@ pub(crate) fn template(arguments: &[String]) -> Result<Attributes, CliError> {
     let mut template = Attributes::new();
     for argument in arguments {
         let Some((name, value)) = argument.split_once('=') else {
-            let message = format!("the attribute {argument:?} has no =; it's NAME=VALUE");
+            let message = format!("the attribute {argument:?} has no =; write NAME=VALUE");
             return Err(CliError::new(ErrorCode::Usage, message));
         };
 
@@ -224,7 +224,7 @@ pub(crate) fn curve_type(name: &str) -> KeyType {
 /// Parses hexadecimal digits with an optional `0x` prefix.
 pub(crate) fn parse_hex(text: &str) -> Result<Blob, CliError> {
     decode_hex(text).map(Blob::from).ok_or_else(|| {
-        CliError::new(ErrorCode::Usage, format!("{text:?} isn't hexadecimal; it looks like 0x01af"))
+        CliError::new(ErrorCode::Usage, format!("{text:?} isn't hexadecimal; write a value such as 0x01af"))
     })
 }
 
@@ -280,7 +280,7 @@ impl Filter {
 
         let Some((attribute, format)) = name.strip_prefix("attr.").and_then(find_by_name) else {
             let message = format!(
-                "the filter {condition:?} names no attribute; {FILTER_SYNTAX}. {}",
+                "the filter {condition:?} doesn't refer to a known attribute; {FILTER_SYNTAX}. {}",
                 list_known_names()
             );
             return Err(CliError::new(ErrorCode::Usage, message));
@@ -303,7 +303,7 @@ fn find_by_type(attribute: AttributeType) -> Option<(&'static str, ValueFormat)>
 
 fn parse_key_reference(text: &str) -> Result<u64, CliError> {
     u64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {
-        let message = format!("{text:?} isn't a key reference; one looks like 0x000000000000002a");
+        let message = format!("{text:?} isn't a key reference; write a value such as 0x000000000000002a");
         CliError::new(ErrorCode::Usage, message)
     })
 }
@@ -335,7 +335,8 @@ fn invalid_value_error(name: &str, value: &str) -> CliError {
 
     let name = name.trim_start_matches("attr.");
     if name == "id" {
-        let hint = format!("Write an ID in hexadecimal. This text is {}.", hex(value.as_bytes()));
+        let hint =
+            format!("Write the ID in hexadecimal. In hexadecimal, this text is {}.", hex(value.as_bytes()));
         return error.with_hint(Hint::new(hint));
     }
 

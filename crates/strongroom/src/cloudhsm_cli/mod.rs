@@ -121,7 +121,7 @@ fn with_aws_help(command: Command) -> Command {
             .visible_alias(None)
             .long("cluster-id")
             .value_name("CLUSTER_ID")
-            .help("Cluster of the configuration file, if that has several"),
+            .help("Cluster to use, if the configuration file lists several"),
         _ => option,
     });
     command.mut_subcommands(with_aws_help)

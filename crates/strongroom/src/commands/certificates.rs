@@ -70,7 +70,7 @@ pub(super) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
 
     let mut warnings = Vec::from_iter(expiry_warning(&certificate, anchor));
     if previous_anchor.is_some_and(|previous| previous != anchor.to_pem()) {
-        warnings.push("Clients need the new trust anchor for their next connections over TLS.".to_owned());
+        warnings.push("Clients need the new trust anchor the next time they connect over TLS.".to_owned());
         // The path isn't needed. This call writes the new trust anchor to the file that clients read.
         anchor_file(&home, &cluster).map_err(|error| error.after_success("the certificate was replaced"))?;
     }
@@ -92,7 +92,7 @@ pub(super) fn renew(selector: &ClusterSelector, renewal: Renewal) -> Result<Outp
 
     if let Some(csr) = certificates.csr {
         let text = paragraph(format!(
-            "Your own CA certifies cluster {cluster}. Sign this request, and install the certificate with \
+            "Cluster {cluster} uses your own CA. Sign this request, and install the certificate with \
              `strongroom cluster initialize`."
         ));
         let data = json!({"cluster": cluster, "renewed": false, "cluster_csr": csr});

@@ -16,6 +16,6 @@ pub(crate) fn run(command: &ClockCommand) -> Result<Output, CliError> {
     let home = super::enter_home(home_option)?;
     call::<()>(&home, ControlRequest::ConfirmClock)?;
 
-    let message = "The daemon trusts the system's time, and deletes what is due";
+    let message = "The daemon now trusts the system time, and resumes scheduled deletions";
     Ok(paragraph(format!("{message}.")).with_json(json!({ "message": message })))
 }

@@ -66,7 +66,7 @@ fn rotate_masking_key(selector: &ClusterSelector) -> Result<Output, CliError> {
         .map_err(map_rejection(ErrorCode::Cluster))?;
 
     let sealed = pluralize(objects as usize, "token object");
-    let text = paragraph(format!("Cluster {name} has a new masking key, which seals its {sealed}."));
+    let text = paragraph(format!("Cluster {name} has a new masking key, which encrypts its {sealed}."));
     let text = backup::back_up_new_key(text, &home, &name);
     Ok(text.with_json(json!({"cluster": name, "objects": objects})))
 }
@@ -98,11 +98,13 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
     let mut text = paragraph(format!("Deleted cluster {name}. To restore it:"))
         .copyable(format!("  {restore}"))
         .paragraph(format!(
-            "The backup expires as others do, unless you run `strongroom backup keep --id {id}`."
+            "The backup expires like any other, unless you run `strongroom backup keep --id {id}`."
         ));
 
     if is_first_of_several(home, name) {
-        text = text.warning("It keeps slot 0, so commands still need --cluster for the other clusters.");
+        text = text.warning(
+            "The deleted cluster still occupies slot 0, so commands need --cluster for the other clusters.",
+        );
     }
     let warnings = backup::consistency_warnings(home);
     for warning in &warnings {
@@ -120,8 +122,8 @@ fn delete_unavailable(home: &Home, name: &str, is_confirmed: bool) -> Result<Out
     let quarantine: PathBuf = call(home, request).map_err(map_rejection(ErrorCode::Cluster))?;
 
     let quarantine = quarantine.display().to_string();
-    Ok(paragraph(format!("Deleted cluster {name}. It couldn't be served, so it has no last backup."))
-        .paragraph(format!("Its files and audit logs are in {quarantine}. Its backups expire as others do."))
+    Ok(paragraph(format!("Deleted cluster {name}. It couldn't be served, so no final backup was made."))
+        .paragraph(format!("Its files and audit logs are in {quarantine}. Its backups expire as usual."))
         .with_json(json!({"cluster": name, "set_aside": quarantine})))
 }
 
@@ -163,7 +165,7 @@ fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Out
 
     let mut text = Text::new().table(&columns, hsms.iter().map(hsm_row));
     for (node, _) in views.iter().filter(|(_, info)| info.is_none()) {
-        text = text.warning(format!("Node {} doesn't answer.", node.0));
+        text = text.warning(format!("Node {} doesn't respond.", node.0));
     }
     Ok(text.with_json(json!({"hsms": hsms})))
 }

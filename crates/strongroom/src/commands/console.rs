@@ -48,7 +48,7 @@ pub(super) fn start(
             let option = if metrics.is_some() { "--metrics" } else { "--listen" };
             let advice = format!("Choose another address, or a free port with `{option} 127.0.0.1:0`");
             let error = CliError::new(ErrorCode::Daemon, message);
-            return Err(error.after_success("the daemon and its clusters run").with_advice(&advice));
+            return Err(error.after_success("the daemon and its clusters are running").with_advice(&advice));
         }
         Err(error) => return Err(error.into()),
     };
@@ -59,7 +59,7 @@ pub(super) fn start(
     // `--metrics` without a value yields the default address. The user hasn't chosen that address, so it
     // isn't checked, and a running server at any address is accepted.
     let explicit_metrics = metrics.filter(|address| address.to_string() != METRICS_ADDRESS);
-    check_address("the server for metrics", explicit_metrics, status.metrics, home)?;
+    check_address("the metrics server", explicit_metrics, status.metrics, home)?;
     Ok(status)
 }
 

@@ -14,11 +14,11 @@ pub(crate) fn run(option: &HomeOption) -> Result<Output, CliError> {
 
     let path = home.path();
     let message = if !was_running {
-        format!("No daemon runs in {}.", path.display())
+        format!("No daemon is running in {}.", path.display())
     } else if strongroom_softhsm_files::homes::is_home(path) {
         // In SoftHSM mode, each token has its own data directory and daemon, so the message refers to the
         // token.
-        "Stopped the token's daemon. Its keys stay.".to_owned()
+        "Stopped the token's daemon. Its keys are kept.".to_owned()
     } else {
         format!("Stopped the daemon. Its clusters and keys stay in {}.", path.display())
     };

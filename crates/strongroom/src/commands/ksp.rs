@@ -50,8 +50,8 @@ fn register(source: &Path, library: &Path) -> Result<&'static str, CliError> {
     // The registration has failed, possibly because another provider has the same name. The DLL is deleted,
     // or else the next attempt would count as an upgrade, and would unregister that other provider.
     fs::remove_file(library).map_err(|error| change_error(library, &error))?;
-    let message = "Windows refuses the key storage provider: if `certutil -csplist` lists that of AWS \
-                   CloudHSM, uninstall it first";
+    let message = "Windows rejected the key storage provider: if `certutil -csplist` lists AWS CloudHSM's \
+                   provider, uninstall that first";
     Err(CliError::new(ErrorCode::Module, message))
 }
 
@@ -85,6 +85,6 @@ fn run_regsvr32(library: &Path, options: &[&str]) -> Result<bool, CliError> {
 
 /// Returns the error for a DLL that couldn't be written or deleted.
 fn change_error(library: &Path, error: &io::Error) -> CliError {
-    let advice = "run the command as an administrator, after all programs that use the provider have ended";
+    let advice = "close all programs that use the provider, and run the command as an administrator";
     CliError::new(ErrorCode::File, format!("{} can't be changed ({error}): {advice}", library.display()))
 }

@@ -51,8 +51,8 @@ pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Outp
         format!("Logged in to cluster {cluster} as {user}.")
     } else {
         format!(
-            "Cluster {cluster} accepts {user}. The login ends with this command: `strongroom interactive` \
-             keeps one."
+            "Cluster {cluster} accepts {user}. The login lasts only for this command: to stay logged in, \
+             use `strongroom interactive`."
         )
     };
     Ok(paragraph(message).with_json(user::user_json(*role, username)))

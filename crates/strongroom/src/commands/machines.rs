@@ -53,8 +53,8 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
 
     if let Some(status) = daemon::status(&home)? {
         let message = format!(
-            "a daemon (process {}) already serves {}, and a machine joins with a new data directory: choose \
-             one with --home",
+            "a daemon (process {}) already serves {}, but joining needs a new data directory: choose one \
+             with --home",
             status.pid,
             home.path().display()
         );
@@ -128,7 +128,7 @@ fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {
     client_toml::update(&home)?;
 
     let destination = if to_etcd { "etcd" } else { "the data directory" };
-    let text = paragraph(format!("The state of cluster {} is in {destination} now.", cluster.name));
+    let text = paragraph(format!("Cluster {} is now stored in {destination}.", cluster.name));
     Ok(text.with_json(status::cluster_json(&cluster)))
 }
 
@@ -167,8 +167,8 @@ fn accept_store(arguments: &AcceptStore) -> Result<Output, CliError> {
 fn accept_lost_files(home: &Home) -> Result<Output, CliError> {
     call::<()>(home, ControlRequest::AcceptStore(Part::Files)).map_err(map_rejection(ErrorCode::Store))?;
 
-    let message =
-        "The daemon has given up the lost files. If a CA was among them, clients need its new certificate";
+    let message = "The daemon has accepted the loss of the files. If a CA was among them, clients need its \
+                   new certificate";
     Ok(paragraph(format!("{message}.")).with_json(json!({ "message": message })))
 }
 
@@ -196,8 +196,11 @@ fn accept_at_next_start(
         [cluster] => format!("cluster {cluster}"),
         _ => format!("clusters {}", clusters.join(", ")),
     };
-    let message = format!("the next start accepts the state that etcd has of {subject}");
-    let text = paragraph(format!("The next start accepts the state that etcd has of {subject}."))
-        .paragraph("If etcd lacks a whole cluster, `strongroom status` then names the backup that has it.");
+    let message = format!("at its next start, the daemon accepts etcd's current state of {subject}");
+    let text = paragraph(format!("At its next start, the daemon accepts etcd's current state of {subject}."))
+        .paragraph(
+            "If a whole cluster is missing from etcd, `strongroom status` then shows which backup contains \
+             it.",
+        );
     Ok(text.with_json(json!({ "cluster": selected, "clusters": clusters, "message": message })))
 }

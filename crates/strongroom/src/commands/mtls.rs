@@ -18,7 +18,7 @@ use crate::system::files::read_key_file;
 
 const PEM_LABEL: &str = "CERTIFICATE";
 const INCONSISTENCY_WARNING: &str =
-    "A node lacks this trust anchor or doesn't answer: run `strongroom status`.";
+    "A node is missing this trust anchor or doesn't respond: run `strongroom status`.";
 
 /// A trust anchor that at least one node has.
 struct ClusterAnchor {
@@ -135,10 +135,10 @@ fn get_enforcement(sessions: &SessionManager, access: &Access) -> Result<Output,
 fn describe_enforcement(level: MtlsEnforcement) -> Text {
     paragraph(match level {
         MtlsEnforcement::None => {
-            "The level of enforcement is none: clients need no certificate from a trust anchor."
+            "The enforcement level is none: clients don't need a certificate from a trust anchor."
         }
         MtlsEnforcement::Cluster => {
-            "The level of enforcement is cluster: clients need a certificate from a trust anchor."
+            "The enforcement level is cluster: clients need a certificate from a trust anchor."
         }
     })
 }

@@ -177,7 +177,7 @@ pub(super) fn describe_faults(node: &NodeStatus) -> String {
 
     // Other machines don't report their nodes' injected faults, so fall back to describing the node's state.
     match node.state {
-        NodeState::Stopped | NodeState::Disconnected => "doesn't get the cluster's changes".to_owned(),
+        NodeState::Stopped | NodeState::Disconnected => "doesn't receive the cluster's changes".to_owned(),
         NodeState::Running if node.stale_records > 0 => "has outdated users or policies".to_owned(),
         _ => String::new(),
     }

@@ -95,7 +95,7 @@ fn request_token(
     write_token(path, &token, key.map(|key| (service, key)))?;
 
     let message = format!(
-        "Wrote a request of {} to {}. Have it approved, on any machine, and pass it with --approval:",
+        "Wrote a request from {} to {}. Have it approved, on any machine, and pass it with --approval:",
         session.require_login()?.user,
         path.display()
     );
@@ -155,13 +155,13 @@ fn check_does_not_exist(path: &Path) -> Result<(), CliError> {
 /// subcommand that works as a single command.
 fn not_interactive_error(purpose: Purpose, path: &Path) -> CliError {
     let message = format!(
-        "a quorum token ends with the login that generated it, so a single command can't use one: run \
-         `strongroom interactive`, then `login` and `quorum token-sign generate --token {}`",
+        "a quorum token is valid only during the login that generated it, so a single command can't use \
+         one: run `strongroom interactive`, then `login` and `quorum token-sign generate --token {}`",
         path.display()
     );
 
     let alternative = if purpose == Purpose::Registration { "register" } else { "request" };
-    let hint = Hint::new(format!("`strongroom quorum {alternative}` needs no interactive mode."));
+    let hint = Hint::new(format!("`strongroom quorum {alternative}` works without interactive mode."));
     CliError::new(ErrorCode::Interactive, message).with_hint(hint)
 }
 
@@ -176,16 +176,16 @@ fn find_protected_key(
         if filter.is_empty() {
             return Ok(None);
         }
-        let message = format!("a token for {service} isn't for a key: leave --filter out");
+        let message = format!("a token for {service} doesn't apply to a key: omit --filter");
         return Err(CliError::new(ErrorCode::Usage, message));
     }
 
     if filter.is_empty() {
-        let message = format!("a token for {service} approves one key: name the key with --filter");
+        let message = format!("a token for {service} applies to one key: select the key with --filter");
         return Err(CliError::new(ErrorCode::Usage, message));
     }
 
-    let error_suffix = "so there is no token";
+    let error_suffix = "so no token was generated";
     let key = find_half(session, &Filter::parse(filter)?, ObjectClass::PrivateKey, error_suffix)?;
     Ok(Some(key.handle))
 }
@@ -255,7 +255,7 @@ impl ListedToken {
         if self.is_on_all_nodes {
             return row;
         }
-        row.highlighted(true).with_note(Some("a node lacks this token or doesn't answer".to_owned()))
+        row.highlighted(true).with_note(Some("a node is missing this token or doesn't respond".to_owned()))
     }
 
     fn to_json(&self) -> Value {

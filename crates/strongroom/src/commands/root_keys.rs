@@ -43,20 +43,20 @@ fn rotate(home: &Home, key_directory: Option<&Path>, force: bool) -> Result<Outp
 
     let mut advice = match external_source {
         Some(source) => {
-            format!("The next start of the daemon needs the new keys from {source}: put them there now")
+            format!("At its next start, the daemon reads the new keys from {source}: put them there now")
         }
         None => format!(
-            "Store copies of {} and {}: the former keys can't decrypt new backups",
+            "Store copies of {} and {}: the old keys can't decrypt new backups",
             home.root_key().display(),
             home.maker_key().display()
         ),
     };
     if daemon::running_status(home)?.etcd.is_some() {
-        advice += ". Each other machine needs the same keys: run `strongroom root-keys rotate --keys FOLDER` \
+        advice += ". Every other machine needs the same keys: run `strongroom root-keys rotate --keys DIR` \
                    there, with its own --home";
     }
 
-    let text = paragraph(format!("Replaced the root keys, and created {backup} under the new ones."));
+    let text = paragraph(format!("Replaced the root keys, and created {backup} with the new keys."));
     Ok(text.warning(format!("{advice}.")).with_json(json!({ "backup": backup, "message": advice })))
 }
 

@@ -25,7 +25,11 @@ pub(crate) fn run(arguments: Serve) -> Result<Output, CliError> {
         // The daemon then logs to a file, so leave that file's path in the service's journal.
         if env::var_os(daemon::OPTIONS_VARIABLE).is_some() {
             let log = Home::new(arguments.home.path()).log();
-            let _ = writeln!(io::stderr(), "a command started this daemon, so it logs to {}", log.display());
+            let _ = writeln!(
+                io::stderr(),
+                "a strongroom command started this daemon, so it logs to {}",
+                log.display()
+            );
         }
     }
 
@@ -49,8 +53,8 @@ fn credential_from_environment() -> Result<Credential, CliError> {
     let (Some(access_key), Some(secret_key)) =
         (non_empty_variable("AWS_ACCESS_KEY_ID"), non_empty_variable("AWS_SECRET_ACCESS_KEY"))
     else {
-        let message = "--aws-env-credentials needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: set both as \
-                       for the clients";
+        let message = "--aws-env-credentials needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: set both to \
+                       the values that the clients use";
         return Err(CliError::new(ErrorCode::Aws, message));
     };
 

@@ -104,14 +104,14 @@ fn describe(path: &Path, file: &TokenFile, outcome: Outcome) -> Output {
 
     let Some(subject) = subject else {
         let text = paragraph(headline).paragraph(
-            "It has the form of challenges for a second factor, which don't show what they allow. Don't give \
-             the signed file to anybody else.",
+            "The file looks like challenges for a second factor, which don't show what they allow. Don't \
+             give the signed file to anybody else.",
         );
         return text.with_json(data);
     };
 
     let summary =
-        format!("{headline} It's a request of {} to {}.", subject.requester, subject.describe_operation());
+        format!("{headline} It's a request from {} to {}.", subject.requester, subject.describe_operation());
     let text = paragraph(summary).fields([
         ("service", plain_text(&data["service"])),
         ("key-reference", plain_text(&data["key-reference"])),

@@ -176,8 +176,9 @@ fn synced_file(
     let mut file = read(home)?;
     if file.slots().is_empty() && slots.is_unknown {
         let message = format!(
-            "{} is lost, and no record says which cluster had which slot. Restore it with `strongroom backup restore \
-             --id ID --only files`, or accept alphabetical order with `strongroom store accept --files`",
+            "{} is lost, and there is no record of which cluster had which slot. Restore it with \
+             `strongroom backup restore --id ID --only files`, or accept alphabetical order with \
+             `strongroom store accept --files`",
             home.client_config().display()
         );
         return Err(CliError::new(ErrorCode::Config, message));
@@ -339,7 +340,7 @@ fn save(home: &Home, file: &ClientFile) -> Result<(), CliError> {
 
 fn unusable_file_error(home: &Home, problem: &str) -> CliError {
     let message = format!(
-        "{} can't be used: {problem}. Correct it, or restore it with `strongroom backup restore --id ID --only \
+        "{} can't be used: {problem}. Fix it, or restore it with `strongroom backup restore --id ID --only \
          files`, or move it away and run `strongroom up`, which writes a new one",
         home.client_config().display()
     );

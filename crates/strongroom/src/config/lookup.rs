@@ -63,8 +63,8 @@ pub(crate) fn mismatch_warning(file: &Path, cluster: Option<&str>) -> Option<Str
 
     let action = if module_choice.step == Step::ConfigVariable { "change or unset" } else { "set" };
     Some(format!(
-        "Applications use {module_choice}, but commands use {}, so they may reach different clusters until you \
-         {action} STRONGROOM_CONFIG",
+        "Applications use {module_choice}, but commands use {}, so they may reach different clusters until \
+         you {action} STRONGROOM_CONFIG (docs/guides/troubleshooting.md#the-wrong-cluster-responds)",
         file.display()
     ))
 }

@@ -178,7 +178,10 @@ pub(crate) fn has_quorum(home: &Home, cluster: &str, saved: &ClusterSecrets) -> 
 
 /// Returns the warning for a cluster for which [`has_quorum`] is true.
 pub(crate) fn saved_quorum_note(cluster: &str) -> String {
-    format!("Whoever can read {} has a quorum of the officers of {cluster}.", SavedPasswords::FILE)
+    format!(
+        "Anyone who can read {} can approve as a quorum of the officers of {cluster}.",
+        SavedPasswords::FILE
+    )
 }
 
 fn corrupt_file_error(path: &Path, cause: impl Display) -> CliError {

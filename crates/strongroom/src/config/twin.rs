@@ -39,7 +39,7 @@ impl TwinFile {
     pub(crate) fn read(options: &NewCluster) -> Result<Option<Self>, CliError> {
         let Some(path) = options.twin_file() else {
             if options.weak_defaults {
-                let message = "--weak-defaults is for a twin: name its file with --profile";
+                let message = "--weak-defaults applies only to a twin: pass a twin file with --profile";
                 return Err(CliError::new(ErrorCode::Usage, message));
             }
             return Ok(None);

@@ -69,8 +69,8 @@ impl Service {
     pub(crate) fn start(&self, options: &[String]) -> Result<Option<u32>, CliError> {
         if self.is_masked() {
             let message = format!(
-                "the service strongroom runs the daemon of {PACKAGED_HOME}, but it's masked: run `systemctl unmask \
-                 strongroom`, or choose another --home"
+                "the strongroom service runs the daemon of {PACKAGED_HOME}, but it's masked: run `systemctl \
+                 unmask strongroom`, or choose another --home"
             );
             return Err(CliError::new(ErrorCode::Daemon, message));
         }
@@ -78,8 +78,8 @@ impl Service {
             // `eprintln!` would panic if standard error is closed.
             let _ = writeln!(
                 io::stderr(),
-                "the unit of the service strongroom was changed, so the daemon may lack this command's options and \
-                 variables: compare `systemctl cat strongroom` with {UNIT_FILE}"
+                "the strongroom service's unit was changed, so the daemon may not receive this command's \
+                 options and variables: compare `systemctl cat strongroom` with {UNIT_FILE}"
             );
         }
 
@@ -231,8 +231,8 @@ fn run_as_root(program: &str, arguments: &[&str]) -> Result<String, CliError> {
 fn as_root<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, CliError> {
     process::as_root(work).map_err(|_| {
         let message = format!(
-            "the service strongroom runs the daemon of {PACKAGED_HOME}, and only root may start it: run this command \
-             with sudo"
+            "the strongroom service runs the daemon of {PACKAGED_HOME}, and only root may start it: run \
+             this command with sudo"
         );
         CliError::new(ErrorCode::Daemon, message)
     })

@@ -210,7 +210,7 @@ fn start_service(service: &Service, home: &Home, options: StartOptions) -> Resul
     let error = match outcome {
         StartOutcome::Ready(status) => return Ok(status),
         StartOutcome::Exited(()) => {
-            crash_error(&Service::journal(started), JOURNAL, "in the service strongroom")
+            crash_error(&Service::journal(started), JOURNAL, "in the strongroom service")
         }
         StartOutcome::TimedOut => timeout_error(home, ""),
     };
@@ -243,7 +243,8 @@ fn wait_until_ready<E>(
         if !has_printed_progress && started.elapsed() > PROGRESS_MESSAGE_DELAY {
             has_printed_progress = true;
             // `eprintln!` would panic if standard error is closed.
-            let _ = writeln!(io::stderr(), "the daemon still loads what is in {}", home.path().display());
+            let _ =
+                writeln!(io::stderr(), "the daemon is still loading the data in {}", home.path().display());
         }
 
         // The delay grows with the elapsed time, but remains a small fraction of it. Any time spent sleeping
@@ -278,7 +279,7 @@ pub(crate) fn explain_crash(home: &Home, error: CliError) -> CliError {
     // Only the end of the log is read, because earlier lines aren't about this command. If the log is shorter
     // than that, seeking fails and the whole log is read.
     let _ = log.seek(SeekFrom::End(-LOG_TAIL_LEN));
-    crash_error(&read_remaining(log), &describe_log(home), "its last lines say why")
+    crash_error(&read_remaining(log), &describe_log(home), "its last log lines say why")
 }
 
 /// Returns the last error that the daemon has printed to its log as JSON, or else an error that quotes the
@@ -294,7 +295,10 @@ fn crash_error(log_text: &str, log_name: &str, circumstances: &str) -> CliError 
 
     let lines: Vec<&str> = log_text.lines().collect();
     let tail = lines[lines.len().saturating_sub(QUOTED_LOG_LINES)..].join("\n");
-    let message = format!("the daemon stopped ({circumstances}). The end of {log_name}:\n{tail}");
+    let message = format!(
+        "the daemon stopped ({circumstances}). The end of {log_name}:\n{tail}\nFor common causes, see \
+         docs/guides/troubleshooting.md#the-daemon-doesnt-start"
+    );
     CliError::new(ErrorCode::Daemon, message)
 }
 

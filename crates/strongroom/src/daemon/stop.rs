@@ -68,7 +68,7 @@ fn terminate_lock_holder(home: &Home) -> Result<bool, CliError> {
         if !home.is_taken() {
             return Ok(false);
         }
-        return Err(cannot_terminate_error(home, "it has no process id here"));
+        return Err(cannot_terminate_error(home, "its process isn't visible from here"));
     };
 
     let process = Process::open(pid).map_err(|error| cannot_terminate_error(home, &error.to_string()))?;
@@ -106,7 +106,8 @@ fn wait_for_exit(home: &Home, pid: u32, process: Option<Process>) -> Result<(), 
 
 fn cannot_terminate_error(home: &Home, reason: &str) -> CliError {
     let message = format!(
-        "a daemon serves {0}, but its socket {1} is missing, and {reason}: end the daemon where it was started",
+        "a daemon serves {0}, but its socket {1} is missing, and {reason}: stop the daemon where it was \
+         started",
         home.path().display(),
         home.control().display()
     );

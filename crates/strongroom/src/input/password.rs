@@ -87,7 +87,7 @@ pub(crate) fn set_pending_line(line: Option<Zeroizing<String>>) {
 /// Reads a password from the next line of standard input.
 pub(crate) fn next_line() -> Result<Zeroizing<String>, CliError> {
     input::next_line()?
-        .ok_or_else(|| CliError::new(ErrorCode::Input, "standard input has no password: it has ended"))
+        .ok_or_else(|| CliError::new(ErrorCode::Input, "standard input ended before a password was read"))
 }
 
 /// Generates a password of letters and digits. The PIN `user:password` fits into [`PORTABLE_PIN_LEN`] bytes,

@@ -14,7 +14,7 @@ pub(crate) fn ask(question: &str) -> Result<String, CliError> {
     let _ = write!(stderr, "{question}: ").and_then(|()| stderr.flush());
 
     let line = input::next_line()?.ok_or_else(|| {
-        CliError::new(ErrorCode::Input, format!("{question:?} got no answer: standard input has ended"))
+        CliError::new(ErrorCode::Input, format!("{question:?} wasn't answered: standard input has ended"))
     })?;
     Ok(input::without_bom(&line).trim().to_owned())
 }

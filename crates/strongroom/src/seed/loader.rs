@@ -117,7 +117,9 @@ impl<'a> Loader<'a> {
             if !comparison.different_flags.is_empty() {
                 let flags = comparison.different_flags.join(", ");
                 let label = quoted_label(&entry.label);
-                let warning = format!("{label} exists, and keeps other values for {flags}");
+                let warning = format!(
+                    "{label} already exists with different values for {flags}, which weren't changed"
+                );
                 warnings.push((location.as_str(), warning));
             }
         }
@@ -253,7 +255,10 @@ impl<'a> Loader<'a> {
 
         let stored = entry.compare(&self.stored_objects(entry)?, self.profile).map_err(|conflict| {
             let label = quoted_label(&entry.label);
-            CliError::new(ErrorCode::Key, format!("another client has changed {label} meanwhile: {conflict}"))
+            CliError::new(
+                ErrorCode::Key,
+                format!("another client has changed {label} in the meantime: {conflict}"),
+            )
         })?;
         let public_key = stored.get(PrivateKey).and_then(StoredObject::public_key_info);
         Ok((public_key, stored.get(ObjectClass::Certificate).and_then(StoredObject::certificate)))

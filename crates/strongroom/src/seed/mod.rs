@@ -94,7 +94,8 @@ impl Token {
 
         let cluster = &self.new_cluster.cluster;
         let conflict_advice = format!(
-            "A seed replaces nothing: change the label, or start again after `strongroom cluster delete --cluster {cluster}`"
+            "A seed file never replaces an object: change the label, or start again after `strongroom \
+             cluster delete --cluster {cluster}`"
         );
         let session = Session::log_in_as_first_user(home, cluster)?;
         Ok(Some(Loader::new(session, &self.entries, &conflict_advice)?))

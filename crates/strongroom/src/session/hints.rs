@@ -192,7 +192,7 @@ impl Session {
         }
 
         let message = format!(
-            "Request it as {}, have it approved, and repeat this command with `{}`:",
+            "Request approval as {}, have the request approved, and repeat this command with `{}`:",
             self.require_login()?.user,
             options.join(" ")
         );
@@ -225,8 +225,9 @@ impl Session {
 
         let invocation = self.state.invocation.borrow();
         Some(Hint::new(format!(
-            "A signer can't approve this, or has used another key than the one that is registered in this cluster. \
-             Request it again. An approver who has lost the key registers a new one with `{}`.",
+            "A signer isn't allowed to approve this operation, or didn't use the key that is registered in \
+             this cluster. Request approval again. An approver who has lost the key can register a new one \
+             with `{}`.",
             invocation.command("quorum register --private-key FILE --login-username NAME")
         )))
     }

@@ -117,7 +117,7 @@ impl Session {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 "can be read only by its owner".to_owned()
             }
-            _ => format!("has no {role} of cluster {}", self.cluster()),
+            _ => format!("contains no {role} for cluster {}", self.cluster()),
         };
         let message = format!(
             "there is no user to log in as: {} {reason}. Log in with --login-username and --login-role, or set \

@@ -146,7 +146,7 @@ impl Session {
     /// Returns the error for a rejected password that up-to-date nodes may still accept.
     fn stale_node_error(&self, role: Role, user: &UserName) -> CliError {
         let message = format!(
-            "a node of cluster {} that missed changes of users rejected the password of {user}: run the command \
+            "a node of cluster {} has outdated users, and rejected the password of {user}: run the command \
              again, or update the node with `strongroom user replicate --username {user} --role {role}`",
             self.cluster()
         );

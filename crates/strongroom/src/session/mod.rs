@@ -289,6 +289,6 @@ pub(crate) fn read_all_pages(
 }
 
 fn timeout_error(node: NodeId) -> Error {
-    let message = format!("node {} doesn't answer within {} seconds", node.0, RESPONSE_TIMEOUT.as_secs());
+    let message = format!("node {} didn't respond within {} seconds", node.0, RESPONSE_TIMEOUT.as_secs());
     Error::new(ReturnCode::DEVICE_ERROR, message)
 }

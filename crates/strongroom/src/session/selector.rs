@@ -106,8 +106,8 @@ pub(crate) fn select_cluster(config: Config, name: Option<&str>) -> Result<Clust
     // `UNUSED` only fills a gap, so that later clusters keep their numbers. There is no cluster to connect
     // to.
     if cluster.name.starts_with(ClientFile::UNUSED) {
-        let message =
-            "the cluster in slot 0 was deleted, or only another machine has it: name one with --cluster";
+        let message = "the cluster in slot 0 was deleted, or runs only on another machine: select a cluster \
+                       with --cluster";
         return Err(CliError::new(ErrorCode::NoCluster, message));
     }
     Ok(cluster)

@@ -18,7 +18,7 @@ struct CommandLine {
     _command: Command,
 }
 
-const HELP: &str = "`help COMMAND` shows details, Tab completes a word, `quit` ends.";
+const HELP: &str = "`help COMMAND` shows details, Tab completes a word, and `quit` exits.";
 
 /// The commands that interactive mode accepts.
 #[derive(Clone)]

@@ -137,7 +137,8 @@ pub(crate) fn write_error(path: &Path, error: &io::Error) -> CliError {
 
 /// Returns a path as text, or an error with `code` if the path isn't UTF-8.
 pub(crate) fn require_utf8(path: &Path, code: ErrorCode) -> Result<&str, CliError> {
-    path.to_str().ok_or_else(|| CliError::new(code, format!("the path {path:?} isn't UTF-8: choose another")))
+    path.to_str()
+        .ok_or_else(|| CliError::new(code, format!("the path {path:?} isn't UTF-8: choose another path")))
 }
 
 fn read_error(path: &Path, error: &io::Error) -> CliError {

@@ -28,7 +28,8 @@ pub(crate) const KSP_LIBRARY: &str = "strongroom_ksp.dll";
 pub(crate) fn find_module() -> Result<PathBuf, CliError> {
     if let Some(path) = env::var_os(MODULE_VARIABLE).map(PathBuf::from) {
         return canonical(&path).map_err(|error| {
-            let message = format!("STRONGROOM_MODULE names {}, which can't be used: {error}", path.display());
+            let message =
+                format!("STRONGROOM_MODULE is set to {}, which can't be used: {error}", path.display());
             CliError::new(ErrorCode::Module, message)
         });
     }
@@ -45,8 +46,9 @@ pub(crate) fn find_module() -> Result<PathBuf, CliError> {
         [&program_dir, &lib_dir, &debian_dir, &red_hat_dir].map(|directory| directory.join(&file_name));
     first_existing_file(&candidates).ok_or_else(|| {
         let message = format!(
-            "the PKCS#11 module {file_name} is neither in {0} nor in {0}/../lib: install Strongroom again, or set \
-             STRONGROOM_MODULE to the module's path. In a checkout, `cargo build --release` makes it",
+            "the PKCS#11 module {file_name} is neither in {0} nor in {0}/../lib: install Strongroom again, \
+             or set STRONGROOM_MODULE to the module's path. In a checkout, build it with `cargo build \
+             --release`",
             program_dir.display()
         );
         CliError::new(ErrorCode::Module, message)
@@ -137,7 +139,7 @@ mod bundled {
         }
 
         fs::create_dir_all(directory).map_err(|error| {
-            CliError::new(ErrorCode::Module, format!("{} can't be made: {error}", directory.display()))
+            CliError::new(ErrorCode::Module, format!("{} can't be created: {error}", directory.display()))
         })?;
         files::replace(&path, 0o755, MODULE)
     }

@@ -89,8 +89,8 @@ impl File {
         // deterministic, so an identical signature reveals that this key has already signed.
         if let Some(duplicate) = self.signatures.iter().find(|entry| entry.signature == signature) {
             return Err(token_file_error(format!(
-                "this key has already signed the token as {:?}: give the key of {user}. If that name is wrong, \
-                 remove its entry from `signatures` in the file",
+                "this key has already signed the token as {:?}: use the key of {user}. If that name is \
+                 wrong, remove its entry from `signatures` in the file",
                 duplicate.username
             )));
         }
@@ -169,8 +169,8 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<(File, Blob), CliError> {
 
     if from_base64(&file.token).is_none_or(|token| *token != digest(Hash::Sha256, &[&data])[..]) {
         return Err(token_file_error(format!(
-            "`token` in {file_name} isn't the SHA-256 of `approval_data`: the file was edited or mixed from two. \
-             Generate a new token"
+            "`token` in {file_name} isn't the SHA-256 of `approval_data`: the file was edited, or combines \
+             two tokens. Generate a new token"
         )));
     }
 
@@ -210,7 +210,7 @@ fn check_subject(path: &Path, file: &File, data: &[u8]) -> Result<(), CliError> 
 
 fn edited_member_error(path: &Path, member: &str) -> CliError {
     token_file_error(format!(
-        "`{member}` in {} isn't what `approval_data` says: generate a new token",
+        "`{member}` in {} doesn't match `approval_data`: generate a new token",
         path.display()
     ))
 }

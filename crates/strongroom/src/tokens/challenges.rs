@@ -159,7 +159,7 @@ pub(crate) fn read_signed_challenges(
         };
 
         if signed.iter().any(|earlier| earlier.data == data) {
-            return Err(token_file_error(format!("{file_name} has token {number} twice")));
+            return Err(token_file_error(format!("{file_name} contains token {number} twice")));
         }
         signed.push(SignedChallenge { data, signature });
     }

@@ -127,7 +127,7 @@ impl TokenFile {
     pub(crate) fn sign(path: &Path, key: &SigningKey, approver: Option<&UserName>) -> Result<Self, CliError> {
         if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
             let message = format!(
-                "{} isn't a regular file: give a token file that can take the signatures",
+                "{} isn't a regular file: pass a token file that the signatures can be added to",
                 path.display()
             );
             return Err(CliError::new(ErrorCode::File, message));
@@ -188,8 +188,8 @@ impl Content {
             Self::Challenges(file) => {
                 if approver.is_some() {
                     let message = format!(
-                        "{file_name} isn't a quorum token: it registers a key or logs a user in. If your own command \
-                         wrote it, leave --approver out"
+                        "{file_name} isn't a quorum token: it registers a key or logs a user in. If your \
+                         own command wrote it, omit --approver"
                     );
                     return Err(CliError::new(ErrorCode::Usage, message));
                 }

@@ -119,7 +119,7 @@ fn errors_are_text_on_standard_error_only_for_a_terminal() {
 #[cfg_attr(not(feature = "external-tools"), ignore = "needs script")]
 fn trouble_comes_first_and_tables_fit_whatever_is_in_them() {
     let cluster = Cluster::builder().nodes(3).start();
-    assert!(text(&cluster, 80, "status").starts_with("No trouble: 1 cluster with 3 nodes.\n"));
+    assert!(text(&cluster, 80, "status").starts_with("No problems: 1 cluster with 3 nodes.\n"));
     for label in
         ["x".repeat(10_000), "鍵🔑".repeat(30), "\x1b[2J\u{202e}ltr.exe".to_owned(), "web".to_owned()]
     {
@@ -129,8 +129,8 @@ fn trouble_comes_first_and_tables_fit_whatever_is_in_them() {
     piped(&cluster, "fault node stop 1 --cluster payments");
     let status = text(&cluster, 80, "status");
     let first: Vec<&str> = status.lines().take(4).collect();
-    assert_eq!(first[0], "Trouble in 1 of 2 clusters.");
-    assert!(first[3].starts_with("payments") && first[3].contains("Node 1 is stopped"), "{status}");
+    assert_eq!(first[0], "Problems in 1 of 2 clusters.");
+    assert!(first[3].starts_with("payments") && first[3].contains("Critical: Node 1 is stopped"), "{status}");
     let place = |heading: &str| status.find(heading).unwrap_or_else(|| panic!("no {heading:?} in {status}"));
     assert!(place("Cluster payments") < place("Cluster default"), "{status}");
 

@@ -60,7 +60,7 @@ impl LogLocation {
 
         // The name becomes part of a path, which must not lead out of the audit directory.
         if cluster.contains('/') || cluster.starts_with('.') {
-            return Err(CliError::new(ErrorCode::Usage, format!("{cluster:?} isn't a cluster's name")));
+            return Err(CliError::new(ErrorCode::Usage, format!("{cluster:?} isn't a valid cluster name")));
         }
 
         let known = clusters_with_logs(&home)?;
@@ -115,7 +115,8 @@ fn default_cluster(home: &Home) -> Result<String, CliError> {
     match clusters_with_logs(home)?.as_slice() {
         [name] => Ok(name.clone()),
         names => {
-            let message = format!("name the cluster with --cluster: there are logs of {}", names.join(", "));
+            let message =
+                format!("select a cluster with --cluster: there are audit logs for {}", names.join(", "));
             Err(CliError::new(ErrorCode::Usage, message))
         }
     }
@@ -157,7 +158,7 @@ fn export_to_stdout(streams: &[audit::Stream]) -> Result<Output, CliError> {
     let mut stdout = io::stdout().lock();
     for stream in streams {
         stdout.write_all(&stream.export()).map_err(|error| {
-            let message = format!("standard output didn't accept the whole export: {error}");
+            let message = format!("the export couldn't be written completely to standard output: {error}");
             CliError::new(ErrorCode::File, message)
         })?;
     }

@@ -175,7 +175,7 @@ impl RecordTable {
         self.rows.sort_by_key(|(time, _)| *time);
         let rows = self.rows.into_iter().map(|(_, row)| row);
         let columns = if self.is_narrow { NARROW_COLUMNS } else { WIDE_COLUMNS };
-        let mut text = text.table_or(&columns, rows, "There are no such records.");
+        let mut text = text.table_or(&columns, rows, "No records match.");
 
         if let Some(PasswordReset { time_usecs, user }) = self.last_reset {
             text = text.warning(format!(
@@ -186,7 +186,8 @@ impl RecordTable {
         }
         if self.corrupt_line_count > 0 {
             let lines = pluralize(self.corrupt_line_count, "line");
-            text = text.warning(format!("Left out {lines} without a record: run `strongroom audit verify`."));
+            text = text
+                .warning(format!("Skipped {lines} without a valid record: run `strongroom audit verify`."));
         }
         text
     }
@@ -211,7 +212,10 @@ fn handle_write_error(error: &io::Error) -> Result<Output, CliError> {
     if error.kind() == io::ErrorKind::BrokenPipe {
         return Ok(Output::Nothing);
     }
-    Err(CliError::new(ErrorCode::File, format!("standard output didn't accept the whole log: {error}")))
+    Err(CliError::new(
+        ErrorCode::File,
+        format!("the log couldn't be written completely to standard output: {error}"),
+    ))
 }
 
 fn wide_row(node: NodeId, record: &Record) -> Row {

@@ -96,7 +96,9 @@ pub(super) fn verify_logs(
     let has_any_match = unmatched_anchors.len() < exported_log_count;
     for hsm in unmatched_anchors.keys() {
         if is_log_expected(hsm, selection, &logs, has_any_match) {
-            problems.push(format!("the export has records of HSM {hsm}, whose log is missing or replaced"));
+            problems.push(format!(
+                "the export contains records from HSM {hsm}, whose log is missing or replaced"
+            ));
         }
     }
 
@@ -285,7 +287,8 @@ fn summarize(
     let verdict = if checked_with_daemon {
         "No record is missing or changed."
     } else {
-        "No record is missing or changed, according to the files alone: no daemon was available to compare."
+        "No record is missing or changed, judging by the files alone: no daemon was available to compare \
+         them with."
     };
     Ok(Text::new().table(&columns, logs.iter().map(VerifiedLog::to_row)).paragraph(verdict).with_json(data))
 }

@@ -60,12 +60,13 @@ pub(crate) fn run(command: &BackupCommand, printer: Printer) -> Result<Output, C
 /// restore would bring back the previous key.
 pub(super) fn back_up_new_key(text: Text, home: &Home, cluster: &str) -> Text {
     match send(home, BackupRequest::Create { cluster: cluster.to_owned() }) {
-        Ok(backup) => {
-            text.paragraph(format!("Earlier backups keep the former key, and {} has the new one.", backup.id))
-        }
+        Ok(backup) => text.paragraph(format!(
+            "Earlier backups still contain the old key, and {} contains the new one.",
+            backup.id
+        )),
         Err(error) => text.warning(format!(
-            "Earlier backups keep the former key, and a new one has failed: {}. Fix that, then run \
-             `strongroom backup create`.",
+            "Earlier backups still contain the old key, and creating a new backup failed: {}. Fix that, \
+             then run `strongroom backup create`.",
             error.message()
         )),
     }
@@ -76,7 +77,11 @@ pub(super) fn back_up_new_key(text: Text, home: &Home, cluster: &str) -> Text {
 pub(super) fn consistency_warnings(home: &Home) -> Vec<String> {
     let problems: Vec<Problem> = match call(home, ControlRequest::Backup(BackupRequest::CheckConsistency)) {
         Ok(problems) => problems,
-        Err(error) => return vec![format!("The parts of the installation weren't compared: {error}")],
+        Err(error) => {
+            return vec![format!(
+                "The installation's components couldn't be checked for consistency: {error}"
+            )];
+        }
     };
 
     let warnings = problems.into_iter().map(|Problem { text, cause, .. }| match cause {
@@ -199,7 +204,7 @@ fn undelete(home: &Home, id: &str) -> Result<Output, CliError> {
 /// Exempts a backup from the retention policy, or removes the exemption if `forever` is false.
 fn set_kept_forever(home: &Home, id: &str, forever: bool) -> Result<Output, CliError> {
     let backup = send(home, BackupRequest::Keep { id: id.to_owned(), forever })?;
-    let effect = if forever { "never expires" } else { "expires as other backups do" };
+    let effect = if forever { "never expires" } else { "expires like any other backup" };
     Ok(paragraph(format!("From now on, {id} {effect}.")).with_json(text::backup_json(&backup)))
 }
 
@@ -212,7 +217,7 @@ fn send(home: &Home, request: BackupRequest) -> Result<BackupInfo, CliError> {
 fn key_ring(home: &Home, keys: Option<&KeyCopies>) -> Result<KeyRing, CliError> {
     let Some(keys) = keys else {
         return super::serve::key_ring(home)
-            .map_err(|error| error.with_advice("Name the backup's root keys with --keys FOLDER"));
+            .map_err(|error| error.with_advice("Pass the backup's root keys with --keys DIR"));
     };
 
     let root_keys = RootKeys::from_copies(&keys.root, &keys.maker).map_err(backup_error)?;

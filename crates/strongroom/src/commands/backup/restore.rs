@@ -247,8 +247,8 @@ fn check_no_upgrade_needed(home: &Home) -> Result<(), CliError> {
     }
 
     let message = format!(
-        "a dry run needs the daemon, whose start would upgrade the data directory so that earlier versions \
-         can't read it. To upgrade, run `{}`, then this command again",
+        "a dry run needs the daemon, and starting it would upgrade the data directory so that earlier \
+         versions can't read it. To upgrade, run `{}`, then this command again",
         CommandTarget::of_home(home.path()).command("up")
     );
     Err(CliError::new(ErrorCode::Version, message))
@@ -282,11 +282,11 @@ fn restart_daemon(
         Err(error) => error,
     };
 
-    warnings.push(format!("The AWS APIs aren't served at their former address: {}", error.message()));
+    warnings.push(format!("The AWS APIs aren't served at their previous address: {}", error.message()));
     daemon::start_and_run(home, StartOptions::default(), Ok).map_err(|error| {
         let message = format!(
-            "everything was restored, but the daemon doesn't start with the backup's configuration: {}. \
-             Correct {}, and run `strongroom up`",
+            "everything was restored, but the daemon doesn't start with the backup's configuration: {}. Fix \
+             {}, and run `strongroom up`",
             error.message(),
             home.config().display()
         );
@@ -320,8 +320,8 @@ fn cluster_exists_error(name: &str, status: Option<&Status>) -> CliError {
 
     let message = if existing.is_some_and(|cluster| cluster.objects == 0) {
         format!(
-            "cluster {name} already exists. It has no objects, so you can add --replace to put the backup \
-             in its place, or choose another --name"
+            "cluster {name} already exists. It has no objects, so you can add --replace to overwrite it \
+             with the backup, or choose another --name"
         )
     } else {
         format!(

@@ -19,7 +19,7 @@ pub(super) fn describe_dry_run(home: &Home, planned: &Restored) -> Result<Output
     check_restores_anything(planned)?;
 
     let message = format!(
-        "This would restore the state of {} UTC. Nothing was changed{}",
+        "This would restore the state as of {} UTC. Nothing was changed{}",
         format_time(planned.plan.created),
         root_keys_advice(home, planned)
     );
@@ -48,8 +48,8 @@ pub(super) fn describe_installation(
     check_restores_anything(restored)?;
 
     let message = format!(
-        "Restored the state of {} UTC. In the restored parts, later changes are undone, also revocations \
-         and deletions",
+        "Restored the state as of {} UTC. In the restored components, all later changes are undone, \
+         including revocations and deletions",
         format_time(restored.plan.created)
     );
     let endpoint = status::aws_endpoint(status);
@@ -58,7 +58,7 @@ pub(super) fn describe_installation(
         ("module", module.display().to_string()),
         ("config", home.client_config().display().to_string()),
         ("AWS APIs", endpoint.as_str().unwrap_or_default().to_owned()),
-        ("set_aside", quarantine_path(restored)),
+        ("quarantine", quarantine_path(restored)),
     ]);
 
     let mut data = json!({ "message": message, "aws_endpoint": endpoint });
@@ -74,8 +74,10 @@ pub(super) fn describe_cluster(
     cluster: &ClusterStatus,
     slot: Option<u64>,
 ) -> Output {
-    let message =
-        format!("The cluster has the users and passwords of the backup{}", root_keys_advice(home, restored));
+    let message = format!(
+        "The cluster has the users and passwords from the backup{}",
+        root_keys_advice(home, restored)
+    );
     let nodes = pluralize(cluster.nodes.len(), "node");
     let objects = pluralize(cluster.objects as usize, "object");
 
@@ -109,11 +111,11 @@ fn check_restores_anything(restored: &Restored) -> Result<(), CliError> {
         return Ok(());
     }
 
-    let message = "nothing was restored, because every part of the backup works here, and a restore never \
-                   overwrites data: restore a copy of a cluster with --name and --no-slot, from which \
-                   `strongroom key replicate` copies a deleted key back, or everything into a new directory \
-                   with --home";
-    let skipped = plan.skipped.iter().map(|skipped| format!(". It has skipped {skipped}"));
+    let message = "nothing was restored, because every component of the backup is already working here, and \
+                   a restore never overwrites data. To recover a deleted key, restore a copy of its cluster \
+                   with --name and --no-slot, and copy the key back with `strongroom key replicate`. To \
+                   restore everything, choose a new directory with --home";
+    let skipped = plan.skipped.iter().map(|skipped| format!(". The restore skipped {skipped}"));
     let details: String = skipped.chain(warnings.iter().map(|warning| format!(". {warning}"))).collect();
     Err(CliError::new(ErrorCode::ClusterExists, format!("{message}{details}")))
 }
@@ -126,8 +128,8 @@ fn root_keys_advice(home: &Home, restored: &Restored) -> String {
     }
 
     format!(
-        ". This data directory has other root keys than the backup: store copies of {} and {} in a \
-         directory of their own, because new backups need them",
+        ". This data directory's root keys differ from the backup's: store copies of {} and {} in a \
+         separate directory, because you need them to restore new backups",
         home.root_key().display(),
         home.maker_key().display()
     )
@@ -144,7 +146,8 @@ fn plan_fields(home: &Home, restored: &Restored) -> Vec<(&'static str, String)> 
     ];
 
     // Each item of these lists gets its own line, and only a list's first line shows the name.
-    for (name, items) in [("skipped", &plan.skipped), ("lost", &plan.lost), ("revived", &plan.revived)] {
+    let lists = [("skipped", &plan.skipped), ("not kept", &plan.lost), ("valid again", &plan.revived)];
+    for (name, items) in lists {
         for (index, item) in items.iter().enumerate() {
             fields.push((if index == 0 { name } else { "" }, item.clone()));
         }

@@ -22,8 +22,10 @@ pub(super) fn table(backups: &[BackupInfo], cluster: Option<&str>) -> Text {
         Optional("reason"),
     ];
     let empty_message = match cluster {
-        Some(name) => format!("No backup has a cluster {name}. `strongroom backup list` shows all."),
-        None => "There are no backups. `strongroom backup create` makes one.".to_owned(),
+        Some(name) => {
+            format!("No backup contains cluster {name}. `strongroom backup list` shows all backups.")
+        }
+        None => "There are no backups. Create one with `strongroom backup create`.".to_owned(),
     };
 
     Text::new().table_or(&columns, backups.iter().map(row), &empty_message)
@@ -54,7 +56,7 @@ pub(super) fn describe_created(backup: &BackupInfo) -> Text {
     let mut fields = vec![("created", format!("{} UTC", format_time(backup.created)))];
     let summary = if backup.parts.is_installation {
         fields.push(("clusters", backup.clusters().collect::<Vec<_>>().join(", ")));
-        let extent = if backup.parts.missing.is_empty() { "the whole" } else { "a part of the" };
+        let extent = if backup.parts.missing.is_empty() { "the whole" } else { "part of the" };
         format!("Created {} of {extent} installation.", backup.id)
     } else {
         fields.extend([("users", backup.users.to_string()), ("objects", backup.objects.to_string())]);
@@ -68,7 +70,8 @@ pub(super) fn describe_created(backup: &BackupInfo) -> Text {
         return text;
     }
     text.warning(format!(
-        "The configuration needs files that no backup contains, so store them, too: {referenced_files}."
+        "The configuration refers to files that backups don't include, so keep copies of them too: \
+         {referenced_files}."
     ))
 }
 
@@ -97,14 +100,17 @@ pub(super) fn describe_verified(backup: &VerifiedBackup) -> Text {
 pub(super) fn describe_deleted(backup: &BackupInfo) -> Text {
     let id = &backup.id;
     let undo_advice = backup.delete_at.map(|time| {
-        format!(" Until {} UTC, `strongroom backup undelete --id {id}` brings it back.", format_time(time))
+        format!(
+            " You can undo this until {} UTC with `strongroom backup undelete --id {id}`.",
+            format_time(time)
+        )
     });
     paragraph(format!("Deleted {id}.{}", undo_advice.unwrap_or_default()))
 }
 
 fn add_missing_part_warnings(mut text: Text, missing: &[String]) -> Text {
     for part in missing {
-        text = text.warning(format!("It lacks {part}, which the daemon couldn't read."));
+        text = text.warning(format!("The backup doesn't include {part}, which the daemon couldn't read."));
     }
     text
 }

@@ -54,7 +54,7 @@ impl BackupInput {
             return Ok((BackupSource::Id(id.clone()), None));
         }
         let Some((path, file)) = &mut self.file else {
-            return Err(CliError::new(ErrorCode::Usage, "name the backup with --id or --file"));
+            return Err(CliError::new(ErrorCode::Usage, "select a backup with --id or --file"));
         };
 
         let staged = StagedArchive::new(home)?;

@@ -82,7 +82,7 @@ pub(super) fn yield_to_foreign_jar(journal: &mut Journal) -> Result<Option<Strin
     }
 
     Ok(Some(format!(
-        "{} belongs to another installation, so Strongroom's Java provider has no links beside it.",
+        "{} belongs to another installation, so Strongroom's Java provider isn't linked into that directory.",
         foreign_jar.display()
     )))
 }
@@ -171,7 +171,8 @@ impl Installer {
                 return Ok(());
             }
         } else if !self.journal.owns(&own_path(JAR)) || !own_path(JAR).exists() {
-            self.warnings.push("This installation has no Java provider: name its jar with --jar.".to_owned());
+            self.warnings
+                .push("This installation has no Java provider: pass its JAR file with --jar.".to_owned());
             return Ok(());
         }
 
@@ -191,8 +192,8 @@ impl Installer {
 
         let message = format!(
             "programs that use {} won't reach Strongroom. {} Remove the other installation's files from \
-             {ROOT}, and run the command again. The free paths have Strongroom now, until \
-             `strongroom cloudhsm off`",
+             {ROOT}, and run the command again. Strongroom is now installed at the paths that were free; \
+             `strongroom cloudhsm off` removes it",
             missing.display(),
             self.warnings.join(" ")
         );
@@ -252,7 +253,7 @@ impl Installer {
             return Ok(Outcome::Installed);
         }
 
-        let warning = format!("{} belongs to another installation, and stays as it is.", path.display());
+        let warning = format!("{} belongs to another installation, and was left unchanged.", path.display());
         self.warnings.push(warning);
         Ok(Outcome::Skipped)
     }

@@ -27,7 +27,7 @@ use crate::system::libraries;
 /// Runs a subcommand of `cloudhsm`. Fails on systems other than Linux.
 pub(crate) fn run(command: &CloudHsmCommand) -> Result<Output, CliError> {
     if !strongroom_os::IS_LINUX {
-        let message = format!("{ROOT} is for Linux: use the module under its own name");
+        let message = format!("{ROOT} is only supported on Linux: load the module from its own path instead");
         return Err(CliError::new(ErrorCode::Usage, message));
     }
 
@@ -45,7 +45,7 @@ fn turn_on(jar: Option<&Path>, versions: &[String]) -> Result<Output, CliError> 
     let installer = install::install(jar, versions)?;
     let links = path_strings(&installer.links);
 
-    let summary = format!("Strongroom answers at {} paths of AWS's client, in {ROOT}.", links.len());
+    let summary = format!("Installed Strongroom at {} paths of AWS's client, in {ROOT}.", links.len());
     let text = installer.warnings.iter().fold(paragraph(summary), Text::warning);
     Ok(text.with_json(json!({ "links": links, "warnings": installer.warnings })))
 }
@@ -58,7 +58,7 @@ fn turn_off() -> Result<Output, CliError> {
     let mut text = paragraph(format!("Removed Strongroom from {} paths of AWS's client.", removed.len()));
     if !remaining.is_empty() {
         text = text.paragraph(format!(
-            "These paths stay, because they aren't as `on` wrote them: {}.",
+            "These paths were kept, because they differ from what `on` wrote: {}.",
             remaining.join(", ")
         ));
     }
@@ -88,7 +88,7 @@ fn remaining_configuration_warning() -> Option<String> {
     }
 
     Some(format!(
-        "These files stay, and Strongroom's libraries may still take an address from them: {}.",
+        "These files were kept, and Strongroom's libraries may still read an address from them: {}.",
         files.join(", ")
     ))
 }

@@ -129,9 +129,9 @@ fn active_nodes(id: &str, region: &str, response: &Value) -> Result<Option<Vec<(
 fn rejection_error(endpoint: &Endpoint, status: u16, response: &Value) -> CliError {
     let reason = ["message", "Message", "__type"].into_iter().find_map(|member| response[member].as_str());
     let message = format!(
-        "the AWS API at {} refused the call (status {status}): {}",
+        "the AWS API at {} rejected the call (status {status}): {}",
         endpoint.authority,
-        reason.unwrap_or("it doesn't say why")
+        reason.unwrap_or("no reason was given")
     );
     CliError::new(ErrorCode::Aws, message)
 }

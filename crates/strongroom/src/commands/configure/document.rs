@@ -34,7 +34,7 @@ impl Document {
         let json: Json = strongroom_text::from_json(&text).map_err(|error| invalid_file(path, error))?;
 
         if !json["clusters"].is_array() {
-            return Err(invalid_file(path, "it has no list \"clusters\""));
+            return Err(invalid_file(path, "it has no \"clusters\" list"));
         }
         Ok(Self::CloudHsm(json))
     }
@@ -118,10 +118,8 @@ impl Document {
         }
 
         let Some(id) = &change.cluster_id else {
-            let message = format!(
-                "the file has several clusters: name one of them with --cluster-id: {}",
-                ids.join(", ")
-            );
+            let message =
+                format!("the file lists several clusters; select one with --cluster-id: {}", ids.join(", "));
             return Err(CliError::new(ErrorCode::Usage, message));
         };
         let index = self.cluster_index(id).ok_or_else(|| unknown_cluster(id, &ids))?;
@@ -247,7 +245,7 @@ fn toml_cluster_id(file: &ClientFile, slot: usize) -> Option<String> {
 
 fn invalid_file(path: &Path, problem: impl fmt::Display) -> CliError {
     let message = format!(
-        "{} can't be changed: {problem}. Correct it, or move it away to create a new one",
+        "{} can't be changed: {problem}. Fix it, or move it away to create a new one",
         path.display()
     );
     CliError::new(ErrorCode::Config, message)

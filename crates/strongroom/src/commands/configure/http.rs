@@ -39,7 +39,7 @@ impl Endpoint {
             _ => return Err(invalid_url(url, "because the AWS API is served over HTTP or HTTPS")),
         };
         let Some(host) = uri.host().filter(|host| !host.is_empty()) else {
-            return Err(invalid_url(url, "because it names no host"));
+            return Err(invalid_url(url, "because it has no host"));
         };
 
         // The authority is rebuilt from the host and the port. If the result differs from the original, the
@@ -47,7 +47,7 @@ impl Endpoint {
         let authority = uri.port_u16().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
         let has_plain_authority = uri.authority().is_some_and(|original| original.as_str() == authority);
         if !has_plain_authority || uri.path_and_query().is_some_and(|path| path != "/") {
-            return Err(invalid_url(url, "because it has more than a host and a port up to 65535"));
+            return Err(invalid_url(url, "because it must contain only a host and a port up to 65535"));
         }
 
         let port = uri.port_u16().unwrap_or(default_port);
@@ -100,8 +100,8 @@ impl Endpoint {
     fn call_error(&self, error: &ureq::Error) -> CliError {
         let (problem, hint) = match https::handshake_failure(error) {
             Some(HandshakeFailure::Name) => (
-                "has a certificate for other names",
-                "add this one to host_names in the section [aws] of its configuration, and restart the \
+                "has a certificate for other host names",
+                "add this name to host_names in the [aws] section of its configuration, and restart the \
                  daemon",
             ),
             Some(HandshakeFailure::Trust) => (
@@ -110,13 +110,14 @@ impl Endpoint {
             ),
             Some(HandshakeFailure::NoTls) => (
                 "doesn't speak TLS",
-                "use http://, or set https = true in the section [aws] of its configuration, and restart \
+                "use http://, or set https = true in the [aws] section of its configuration, and restart \
                  the daemon",
             ),
             None => (
-                "doesn't answer",
-                "start the daemon there with --aws, or name another address with --endpoint. Commands under \
-                 sudo find only `strongroom run --aws 127.0.0.1:5556`",
+                "doesn't respond",
+                "start the daemon there with --aws, or pass another address with --endpoint. With sudo, a \
+                 temporary cluster is found only at the default address: use `strongroom run --aws \
+                 127.0.0.1:5556`",
             ),
         };
 

@@ -47,7 +47,7 @@ fn apply_settings(settings: &Settings, action: Action) -> Result<Output, CliErro
     let target = Target::new(settings.config.as_deref())?;
     let mut document = target.read()?;
     if action == Action::AddCluster && settings.cluster_id.is_none() {
-        return Err(CliError::new(ErrorCode::Usage, "name the new cluster with --cluster-id"));
+        return Err(CliError::new(ErrorCode::Usage, "specify the new cluster with --cluster-id"));
     }
     check_options_supported(settings)?;
 
@@ -124,8 +124,8 @@ fn describe_result(settings: &Settings, target: &Target, document: &Document, co
 
     if settings.addresses.len() == 1 {
         text = text.blank_line().paragraph(
-            "Programs learn the other nodes from this one, so they can't start while it's down. To avoid \
-             that, name all nodes after -a.",
+            "Programs discover the other nodes through this node, so they can't start while it's down. To \
+             avoid that, list all nodes after -a.",
         );
     }
     if let Some(missing) = target.describe_missing(document) {

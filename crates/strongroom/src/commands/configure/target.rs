@@ -29,7 +29,7 @@ impl Target {
 
         let tool = Tool::invoked();
         let Some(path) = tool.map(Tool::file).or_else(user_file) else {
-            let message = "the environment has no HOME: name the file to write with --config";
+            let message = "HOME isn't set: specify the file to write with --config";
             return Err(CliError::new(ErrorCode::Usage, message));
         };
         Ok(Self { path: absolute(&path)?, tool })
@@ -45,10 +45,10 @@ impl Target {
     pub(super) fn describe_missing(&self, document: &Document) -> Option<String> {
         let Some(Tool { name, .. }) = self.tool else {
             let option = document.missing_option()?;
-            return Some(format!("the module needs more to use it:  strongroom configure {option}"));
+            return Some(format!("the module can't use it until you run:  strongroom configure {option}"));
         };
         if let Some(option) = document.missing_option() {
-            return Some(format!("the library needs more to use it:  {name} {option}"));
+            return Some(format!("the library can't use it until you run:  {name} {option}"));
         }
 
         // If the default CA file doesn't exist yet, the document counts as incomplete rather than invalid,
@@ -56,7 +56,7 @@ impl Target {
         let ca = Tool::default_ca(&self.path);
         if document.has_ca(&ca) && !ca.exists() {
             return Some(format!(
-                "the library needs the CA's certificate in {}, or:  {name} --hsm-ca-cert FILE",
+                "the library needs the CA's certificate. Copy it to {}, or run:  {name} --hsm-ca-cert FILE",
                 ca.display()
             ));
         }

@@ -63,7 +63,7 @@ impl SignatureInput {
         }
         if data.len() > limits::MAX_DATA {
             return Err(usage_error(format!(
-                "the data has {} bytes, more than the {} of one message: {}",
+                "the data has {} bytes, but a message can have at most {}: {}",
                 data.len(),
                 limits::MAX_DATA,
                 scheme.advice_for_long_data(message.data_type)
@@ -91,7 +91,7 @@ impl Scheme {
                 Ok(Mechanism { kind: MechanismType::EDDSA, params })
             }
             (Self::Ed25519ph(_), _) => Err(usage_error(
-                "Ed25519ph uses only SHA-512: give --hash-function sha512, or leave the option out",
+                "Ed25519ph uses only SHA-512: pass --hash-function sha512, or omit the option",
             )),
         }
     }
@@ -139,7 +139,7 @@ fn read_digest(message: &Message, hash: Hash) -> Result<Blob, CliError> {
         DataType::Digest if data.len() == hash.len() => Ok(data),
         DataType::Digest => Err(usage_error(format!(
             "the digest has {} bytes, but --hash-function {} produces {}: if the data is the message \
-             itself, leave --data-type out",
+             itself, omit --data-type",
             data.len(),
             format!("{hash:?}").to_lowercase(),
             hash.len()
@@ -150,13 +150,14 @@ fn read_digest(message: &Message, hash: Hash) -> Result<Blob, CliError> {
 /// Returns the decoded value of `--data`, or the content of the file that `--data-path` names.
 fn read_data(option: &DataOption) -> Result<Blob, CliError> {
     if let Some(text) = &option.data {
-        return from_base64(text)
-            .ok_or_else(|| usage_error("--data isn't base64: give the bytes in a file with --data-path"));
+        return from_base64(text).ok_or_else(|| {
+            usage_error("--data isn't base64: to pass raw bytes, put them in a file and use --data-path")
+        });
     }
 
     match &option.data_path {
         Some(path) => files::read_data(path),
-        None => Err(usage_error("there is no data: give --data or --data-path")),
+        None => Err(usage_error("there is no data: pass --data or --data-path")),
     }
 }
 

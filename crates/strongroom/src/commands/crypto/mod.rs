@@ -154,13 +154,14 @@ fn verify(
 /// names.
 fn read_signature(option: &SignatureOption) -> Result<Vec<Blob>, CliError> {
     if let Some(text) = &option.signature {
-        let message = "--signature isn't base64: give the bytes in a file with --signature-path";
+        let message =
+            "--signature isn't base64: to pass raw bytes, put them in a file and use --signature-path";
         let signature = from_base64(text).ok_or_else(|| CliError::new(ErrorCode::Usage, message))?;
         return Ok(vec![signature]);
     }
 
     let Some(path) = &option.signature_path else {
-        let message = "there is no signature: give --signature or --signature-path";
+        let message = "there is no signature: pass --signature or --signature-path";
         return Err(CliError::new(ErrorCode::Usage, message));
     };
     Ok(possible_decodings(files::read_output(path)?, "signature"))

@@ -102,7 +102,7 @@ fn prepare(arguments: Explore) -> Result<(Options, ClusterHost), CliError> {
     let mut invocation = Invocation::new(arguments)?;
     let Invocation { arguments, directory, .. } = &mut invocation;
     if arguments.recovery.is_some() && arguments.server.is_none() {
-        let message = "--recovery is for a server: start that with --server";
+        let message = "--recovery applies only to a server: add --server with the command that starts it";
         return Err(CliError::new(ErrorCode::Explore, message));
     }
 
@@ -230,7 +230,8 @@ fn read_seed(options: &mut NewCluster, directory: &Path) -> Result<Seed, CliErro
 
     let seed = Seed::read(options)?;
     if seed.tokens.len() > 1 {
-        let warning = "only the first token of the seed gets faults, so calls to the others aren't explored";
+        let warning = "faults are injected only into the seed file's first token, so calls to the other \
+                       tokens aren't explored";
         print_progress("warning", warning);
     }
     Ok(seed)

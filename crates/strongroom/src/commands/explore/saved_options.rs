@@ -26,7 +26,7 @@ pub(super) fn merge(saved: &[OsString], given: &[OsString]) -> Result<(Vec<OsStr
     let changes_command =
         is_passed(&given, "command") && !explored_command(&given).eq(explored_command(&saved));
     if inherits_test && changes_command {
-        return Err(merge_error("the last exploration ran the line of --test instead of its command"));
+        return Err(merge_error("the last exploration ran the --test command instead of its main command"));
     }
 
     let source =
@@ -82,7 +82,7 @@ fn option_arguments(option: &Arg, matches: &ArgMatches) -> Vec<OsString> {
 }
 
 fn merge_error(reason: &str) -> CliError {
-    let message = format!("the saved options can't be kept: {reason}; start a new exploration instead");
+    let message = format!("the saved options can't be reused: {reason}; start a new exploration instead");
     CliError::new(ErrorCode::Explore, message)
 }
 

@@ -33,8 +33,8 @@ pub(super) fn render(outcome: Outcome, require_complete: bool) -> (Output, u8) {
         Outcome::Replayed(replay) => render_replay(&replay),
         Outcome::Debugged => {
             let text = paragraph(
-                "The fault has fired. This run isn't judged: replay it without --under or --shell to test a \
-                 correction.",
+                "The fault has fired. This run isn't judged: to test a fix, replay it without --under or \
+                 --shell.",
             );
             (text.with_json(json!({ "fired": true, "judged": false })), 0)
         }

@@ -79,7 +79,8 @@ fn clear(selection: &ClusterArgs, is_nested: bool) -> Result<Output, CliError> {
     let (cluster, status) = request_plan(selection, command)?;
 
     // If the cluster still has a plan, a nested plan was cleared, and the previous plan applies again.
-    let remaining = if status.source.is_some() { "its former fault plan again" } else { "no fault plan now" };
+    let remaining =
+        if status.source.is_some() { "its previous fault plan again" } else { "no fault plan now" };
     let heading = paragraph(format!("Cluster {cluster} has {remaining}."));
     Ok(describe_all_faults(heading, &status, &NodeFaults::query(selection)))
 }
@@ -141,6 +142,6 @@ fn resolve_node_fault(subcommand: &NodeFault) -> (&NodeArgs, Fault, &'static str
         NodeFault::Drop { node, percent } => (node, Fault::Drop { percent: *percent }, CHANGED),
         NodeFault::Throttle { node, percent } => (node, Fault::Throttle { percent: *percent }, CHANGED),
         NodeFault::Hang(node) => (node, Fault::Hang, CHANGED),
-        NodeFault::Clear(node) => (node, Fault::Clear, "Ended all faults of"),
+        NodeFault::Clear(node) => (node, Fault::Clear, "Removed all faults from"),
     }
 }

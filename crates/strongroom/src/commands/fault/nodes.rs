@@ -36,8 +36,8 @@ impl NodeFaults {
             Ok(nodes) if nodes.is_empty() => text,
             Ok(nodes) => nodes.iter().fold(text.blank_line(), add_node),
             Err(error) => text.blank_line().warning(format!(
-                "The faults of the nodes are unknown; `strongroom status` shows them where the daemon runs. \
-                 It may be older than this command: {error}"
+                "The nodes' faults are unknown; run `strongroom status` on the daemon's machine to see \
+                 them. The daemon may be older than this command: {error}"
             )),
         }
     }
@@ -66,5 +66,5 @@ fn add_node(text: Text, node: &NodeStatus) -> Text {
     }
 
     let faults = node.faults.join(", ");
-    text.warning(format!("Node {number} {faults}. `strongroom fault node clear {number}` ends that."))
+    text.warning(format!("Node {number} {faults}. To undo that, run `strongroom fault node clear {number}`."))
 }

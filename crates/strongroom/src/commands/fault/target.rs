@@ -114,7 +114,7 @@ fn send_to_listener<T: FromResponse>(
 ) -> Result<Response<T>, CliError> {
     let remote_name = name_in_daemon(&config);
     let result = connect(&config)?.call(remote_name.as_deref(), request).map_err(|error| {
-        let message = format!("the daemon of cluster {} didn't answer: {error}", config.name);
+        let message = format!("the daemon of cluster {} didn't respond: {error}", config.name);
         CliError::new(ErrorCode::Daemon, message)
     })?;
 
@@ -164,8 +164,8 @@ fn connect(config: &ClusterConfig) -> Result<FaultConnection, CliError> {
     }
 
     let message = format!(
-        "cluster {} accepts no faults from here ({}): run this command where the daemon runs, as its user, \
-         or start the cluster there with --remote-faults",
+        "cluster {} doesn't accept faults from here ({}): run this command on the daemon's machine as the \
+         daemon's user, or start the cluster there with --remote-faults",
         config.name,
         errors.join("; ")
     );

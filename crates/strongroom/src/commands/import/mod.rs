@@ -95,7 +95,7 @@ fn import_token(home: &Home, source: &Source, nodes: u16, journal: &mut Journal)
     target.fill(source, journal).map_err(|error| {
         let name = &source.cluster;
         error.with_advice(&format!(
-            "The cluster {name} is incomplete. Run the command again, which starts it over"
+            "The cluster {name} is incomplete. Run the command again to restart its import"
         ))
     })
 }
@@ -104,7 +104,7 @@ fn next_steps(sources: &[Source]) -> String {
     // The module would read a PIN that contains a colon as `user:password`, so such a PIN needs the user's
     // name as a prefix.
     if sources.iter().any(|source| source.pin.contains(':')) {
-        format!("{NEXT_STEPS}, but write `app:` before one with a colon")
+        format!("{NEXT_STEPS}, but put `app:` in front of any PIN that contains a colon")
     } else {
         NEXT_STEPS.into()
     }

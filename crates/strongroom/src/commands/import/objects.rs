@@ -117,7 +117,7 @@ fn import_object(
 
 fn create(session: &Session, attributes: &Attributes) -> Result<Handle, ObjectError> {
     if attributes.is_empty() {
-        let reason = "it's empty: SoftHSM was interrupted while it created it".to_owned();
+        let reason = "it's empty: SoftHSM was interrupted while creating it".to_owned();
         return Err(ObjectError::Rejected { reason });
     }
 
@@ -125,7 +125,7 @@ fn create(session: &Session, attributes: &Attributes) -> Result<Handle, ObjectEr
     let template = template(attributes);
     let size: usize = template.iter().map(|(_, value)| byte_len(value)).sum();
     if size > limits::MAX_OBJECT {
-        let reason = format!("it has {size} bytes, and an object can have {}", limits::MAX_OBJECT);
+        let reason = format!("it has {size} bytes, and an object can have at most {}", limits::MAX_OBJECT);
         return Err(ObjectError::Rejected { reason });
     }
 

@@ -43,8 +43,10 @@ pub(super) fn read_selected(arguments: &ImportSoftHsm) -> Result<Vec<Source>, Cl
     let all_tokens = strongroom_softhsm::read(&directory).map_err(token_error)?;
     let tokens = select(all_tokens, &arguments.tokens, &directory)?;
     if arguments.cluster.is_some() && tokens.len() > 1 {
-        let message =
-            format!("--cluster is for one token: choose it with --token. There are {}", list_tokens(&tokens));
+        let message = format!(
+            "--cluster works only for a single token: choose one with --token. The tokens are {}",
+            list_tokens(&tokens)
+        );
         return Err(CliError::new(ErrorCode::Usage, message));
     }
 
@@ -55,8 +57,8 @@ pub(super) fn read_selected(arguments: &ImportSoftHsm) -> Result<Vec<Source>, Cl
     for (index, source) in sources.iter().enumerate() {
         if sources[..index].iter().any(|earlier| earlier.cluster == source.cluster) {
             let message = format!(
-                "several tokens would become the cluster {}: import each by itself, with --token SERIAL and \
-                 --cluster NAME. There are {}",
+                "several tokens would become the cluster {}: import them one at a time, with --token SERIAL \
+                 and --cluster NAME. The tokens are {}",
                 source.cluster,
                 list_tokens(&tokens)
             );
@@ -79,7 +81,7 @@ fn read_piped_pins(arguments: &ImportSoftHsm, tokens: &[Token]) -> Result<Vec<Ze
     let mut pins = Vec::new();
     for _ in 0..pins_per_token * tokens.len() {
         let line = password::next_line().map_err(|error| {
-            error.with_advice(&format!("Give a line for each PIN of {}", list_tokens(tokens)))
+            error.with_advice(&format!("Provide one line for each PIN of {}", list_tokens(tokens)))
         })?;
         pins.push(password::trimmed(&line));
     }
@@ -106,7 +108,7 @@ fn decrypt(
         label: token.label().to_owned(),
         checksum: token.checksum(),
         warning: hidden_changes::describe(&TokenDirectory::new(token.path()), token.label())
-            .map(|changes| format!("{changes} The import has only what SoftHSM sees.")),
+            .map(|changes| format!("{changes} Only what SoftHSM sees is imported.")),
         pin,
         is_pin_hidden: !matches!(arguments.pin, Some(PinArg::Given(_))),
         officer_pin,
@@ -163,8 +165,11 @@ fn select(all_tokens: Tokens, names: &[String], directory: &Path) -> Result<Vec<
         return Err(token_error(error));
     }
     if let Some(missing) = missing {
-        let message =
-            format!("{} has no token {missing:?}. There are {}", directory.display(), list_tokens(&tokens));
+        let message = format!(
+            "{} has no token {missing:?}. The tokens are {}",
+            directory.display(),
+            list_tokens(&tokens)
+        );
         return Err(CliError::new(ErrorCode::Usage, message));
     }
 
@@ -195,7 +200,9 @@ fn tokens_directory(arguments: &ImportSoftHsm) -> Result<PathBuf, CliError> {
 
     let config = arguments.config.clone().unwrap_or_else(|| BuildDefaults::default().config_path());
     let text = files::read_text(&config).map_err(|error| {
-        error.with_advice("Name SoftHSM's configuration with --config, or its tokens with --tokendir")
+        error.with_advice(
+            "Pass SoftHSM's configuration file with --config, or its token directory with --tokendir",
+        )
     })?;
 
     Config::parse(text.as_bytes()).tokendir.ok_or_else(|| {

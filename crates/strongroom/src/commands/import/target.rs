@@ -227,7 +227,7 @@ fn choose_officer(
 
         if cluster.initialized {
             let name = &source.cluster;
-            let problem = format!("an interrupted import has left the cluster {name} with another SO PIN");
+            let problem = format!("an interrupted import left the cluster {name} with a different SO PIN");
             return Err(cluster_exists_error(home, name, &problem));
         }
     }
@@ -257,7 +257,7 @@ fn marker_attributes() -> Attributes {
 fn cluster_exists_error(home: &Home, name: &str, problem: &str) -> CliError {
     let message = format!(
         "{problem}: choose other tokens with --token, or another name with --token and --cluster, or delete \
-         it with all its keys: `{}`",
+         the cluster with all its keys: `{}`",
         CommandTarget::of_home(home.path()).command(&format!("cluster delete --cluster {name}"))
     );
     CliError::new(ErrorCode::ClusterExists, message)

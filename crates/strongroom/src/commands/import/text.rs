@@ -22,7 +22,7 @@ fn add_cluster(text: Text, report: &Value) -> Text {
     let name = plain_text(&report["cluster"]);
     let imported = object_count(&report["imported"]);
     let heading = if report["skipped"] == true {
-        format!("Skipped cluster {name}: an interrupted import has finished it, with {imported}.")
+        format!("Skipped cluster {name}: an interrupted import had already finished it, with {imported}.")
     } else {
         format!("Imported {imported} into cluster {name}.")
     };
@@ -41,7 +41,7 @@ fn add_cluster(text: Text, report: &Value) -> Text {
 fn add_differences(mut text: Text, report: &Value) -> Text {
     for object in elements(&report["refused"]) {
         let [name, label, reason] = ["object", "label", "reason"].map(|member| plain_text(&object[member]));
-        text = text.warning(format!("Refused {} ({name}): {reason}", quoted_label(&label)));
+        text = text.warning(format!("Rejected {} ({name}): {reason}", quoted_label(&label)));
     }
 
     for change in elements(&report["changed"]) {

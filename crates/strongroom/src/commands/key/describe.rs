@@ -49,7 +49,7 @@ pub(super) fn append_new_key(text: Text, creation: Creation, key: &Value) -> Tex
     // An ID without bytes becomes the empty string, so that its field is omitted.
     let id = plain_text(&key["attributes"]["id"]);
     let id = if id == EMPTY_BYTES { String::new() } else { id };
-    let fields = [("key-reference", plain_text(&key["key-reference"])), ("id", id), ("uses", usages(key))];
+    let fields = [("key-reference", plain_text(&key["key-reference"])), ("id", id), ("usages", usages(key))];
 
     let text = text.paragraph(format!("{verb} the {}.", title(key))).fields(fields);
     append_inconsistency_warning(text, key)
@@ -67,7 +67,7 @@ pub(super) fn append_details(text: Text, key: &Value) -> Text {
         ("manage quorum", quorum_value(&info["key-quorum-values"]["manage-key-quorum-value"])),
         ("use quorum", quorum_value(&info["key-quorum-values"]["use-key-quorum-value"])),
         ("coverage", plain_text(&info["cluster-coverage"])),
-        ("uses", usages(key)),
+        ("usages", usages(key)),
         ("true", flags_with_value(key, true)),
         ("false", flags_with_value(key, false)),
     ];
@@ -120,7 +120,7 @@ fn quorum_value(value: &Value) -> String {
 /// Appends a warning if the key's description says that some node lacks the key or didn't respond.
 fn append_inconsistency_warning(text: Text, key: &Value) -> Text {
     if key["key-info"]["cluster-coverage"] == INCONSISTENT {
-        return text.warning("A node lacks this key or doesn't answer: run `strongroom status`.");
+        return text.warning("A node is missing this key or doesn't respond: run `strongroom status`.");
     }
     text
 }

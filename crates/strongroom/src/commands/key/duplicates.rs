@@ -23,7 +23,7 @@ pub(super) fn warn_of_hidden(session: &Session, hidden: &[ObjectInfo]) {
     }
 
     warn(format!(
-        "keys of other users were left out, because you have keys with the same label or ID: {}. To select \
+        "other users' keys were omitted, because you have keys with the same label or ID: {}. To select \
          one, use the filter key-reference=...",
         describe_keys(session, hidden)
     ));
@@ -40,7 +40,9 @@ pub(super) fn warn_of_collisions(session: &Session, key: &ObjectInfo, recipient:
             describe_keys(session, &colliding)
         )),
         // The command has already changed the key, so a failed comparison must not make the command fail.
-        Err(error) => warn(format!("the key wasn't compared with those of other users: {error}")),
+        Err(error) => warn(format!(
+            "the key couldn't be checked for a label or ID that other users' keys have too: {error}"
+        )),
     }
 }
 

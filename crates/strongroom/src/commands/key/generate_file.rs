@@ -35,10 +35,10 @@ const DER_SEQUENCE: u8 = 0x30;
 const EXPORTED_MESSAGE: &str = "Successfully exported key in PEM format";
 const GENERATED_MESSAGE: &str = "Successfully generated PEM reference";
 const URI_FALLBACK_MESSAGE: &str = "Successfully generated PEM reference, as pkcs11-uri-pem, because \
-                                    CloudHSM has no form for this type of key";
-const UNSUPPORTED_TYPE_MESSAGE: &str = "no file was written, because the provider cloudhsm has only RSA, EC, \
-                                        Ed25519 and ML-DSA keys: use --encoding pkcs11-uri-pem with \
-                                        pkcs11-provider";
+                                    CloudHSM has no format for this type of key";
+const UNSUPPORTED_TYPE_MESSAGE: &str = "no file was written, because the cloudhsm provider supports only \
+                                        RSA, EC, Ed25519 and ML-DSA keys: use --encoding pkcs11-uri-pem \
+                                        with pkcs11-provider";
 
 /// Writes the key that matches the filter to a new file at `path`.
 pub(super) fn run(
@@ -164,8 +164,8 @@ fn pkcs11_uri(session: &Session, key: &ObjectInfo) -> Result<String, CliError> {
     let match_count = find(session, &Filter { reference: None, template })?.len();
     if match_count > 1 || (id.is_empty() && label.is_empty()) {
         let message = format!(
-            "the key has no label and id of its own ({match_count} private keys have the same): set one \
-             with `strongroom key set-attribute`"
+            "the key has no unique label and ID ({match_count} private keys have the same): set one with \
+             `strongroom key set-attribute`"
         );
         return Err(CliError::new(ErrorCode::Key, message));
     }

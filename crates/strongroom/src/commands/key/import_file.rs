@@ -19,7 +19,7 @@ use crate::seed::read_entry_file;
 use crate::session::{Session, SessionManager};
 
 /// The advice for an import that conflicts with an existing object.
-const CONFLICT_HINT: &str = "An import replaces nothing: choose another --label";
+const CONFLICT_HINT: &str = "An import never replaces an object: choose another --label";
 
 /// Creates the objects that the token doesn't have yet. If a step fails, the import is rolled back.
 pub(super) fn run(sessions: &SessionManager, arguments: &ImportFile) -> Result<Output, CliError> {
@@ -44,7 +44,7 @@ pub(super) fn run(sessions: &SessionManager, arguments: &ImportFile) -> Result<O
     }
 
     let mut text = if created.is_empty() {
-        paragraph(format!("Nothing was imported: {label} is already there."))
+        paragraph(format!("Nothing was imported: {label} already exists."))
     } else {
         let columns = [Fixed("key-reference"), Label("label"), Fixed("class"), Fixed("id")];
         paragraph(format!("Imported {label} {}.", session.describe_login()))

@@ -104,11 +104,11 @@ fn check_key_type(actual: KeyType, expected: KeyTypeClass, file: &KeyFile) -> Re
         .and_then(ValueEnum::to_possible_value);
     let advice = match suggestion {
         Some(value) => format!("set it to {}", value.get_name()),
-        None => "leave it out".to_owned(),
+        None => "omit it".to_owned(),
     };
 
     let message = format!(
-        "{} has a key of type {}, but --key-type-class says {}: {advice}",
+        "{} contains a key of type {}, but --key-type-class says {}: {advice}",
         file.path(),
         key_type_name(actual),
         key_type_name(expected.key_type())
@@ -131,7 +131,7 @@ fn import_plaintext(
 ) -> Result<ObjectInfo, CliError> {
     if key.class == ObjectClass::PrivateKey && session.imitates_cloudhsm_cli()? {
         let reason = "cloudhsm-cli imports only public keys from files, and private keys must be unwrapped: \
-                      name an RSA private key with unwrap=true in --wrapping-filter";
+                      select an RSA private key that has unwrap=true with --wrapping-filter";
         return Err(CliError::new(ErrorCode::Usage, format!("{reason}; {}", Quirk::VendorCli.hint())));
     }
 
@@ -183,7 +183,7 @@ fn wrap_with_aes(session: &Session, key: &ObjectInfo, pkcs8: &Blob) -> Result<(M
         Ok(response) => Ok((mechanism, response.into_bytes()?)),
         // Some profiles don't allow this mechanism in an encryption request, so the advice is to use RSA.
         Err(error) if error.has_return_code(ReturnCode::MECHANISM_INVALID) => {
-            Err(error.with_advice("Name an RSA private key with unwrap=true in --wrapping-filter"))
+            Err(error.with_advice("Select an RSA private key that has unwrap=true with --wrapping-filter"))
         }
         Err(error) => Err(error),
     }

@@ -87,7 +87,7 @@ impl PagingOptions<'_> {
 impl StartingToken {
     fn parse(text: &str) -> Result<Self, CliError> {
         let last_reference = u64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|_| {
-            let message = format!("{text:?} isn't a starting token: give next_token of the previous page");
+            let message = format!("{text:?} isn't a starting token: pass the previous page's next_token");
             CliError::new(ErrorCode::Usage, message)
         })?;
         Ok(Self { last_reference, offset: text.parse().ok() })
@@ -136,8 +136,10 @@ impl<'a> Page<'a> {
 
         if let Some(token) = &self.next_token {
             let count = self.keys.len();
-            text =
-                text.paragraph(format!("{count} of {} keys; the next: --starting-token {token}", self.total));
+            text = text.paragraph(format!(
+                "{count} of {} keys; for the next page, add --starting-token {token}",
+                self.total
+            ));
         }
         Ok(text)
     }

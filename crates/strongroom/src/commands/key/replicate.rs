@@ -61,8 +61,8 @@ pub(super) fn run(
 /// Fails unless `key` is a token key that all nodes of the source cluster have.
 fn check_replicable(source: &Session, key: &ObjectInfo) -> Result<(), CliError> {
     if !key.token {
-        let message = "a session key exists on one node only: make it a token key with \
-                       `strongroom key set-attribute --name token --value true`";
+        let message = "a session key exists on one node only: make it a token key with `key set-attribute \
+                       --filter FILTER --name token --value true`";
         return Err(CliError::new(ErrorCode::Key, message));
     }
 
@@ -84,16 +84,16 @@ fn copy_key(source: &Session, destination: &Session, handle: Handle) -> Result<O
 fn warn_about_shares(cluster: &str, kept: &[UserName], dropped: &[UserName]) {
     if !kept.is_empty() {
         output::warn(format!(
-            "in cluster {cluster}, the key is shared with {}. `strongroom key unshare --cluster {cluster}` \
-             ends a share",
+            "in cluster {cluster}, the key is shared with {}. To stop sharing it, use `strongroom key \
+             unshare --cluster {cluster}`",
             join_names(kept)
         ));
     }
 
     if !dropped.is_empty() {
         output::warn(format!(
-            "the key isn't shared with {}, because cluster {cluster} has no such user, or another user of \
-             that name. `strongroom key share --cluster {cluster}` adds a share",
+            "the key isn't shared with {}, because cluster {cluster} has no such user, or a different user \
+             with that name. To share it, use `strongroom key share --cluster {cluster}`",
             join_names(dropped)
         ));
     }

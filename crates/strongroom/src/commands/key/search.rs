@@ -153,7 +153,8 @@ fn require_one(
         )));
     }
     let message = format!(
-        "{count} keys match the filter, {consequence}: add attr.class=... or key-reference=... to it: {}",
+        "{count} keys match the filter, {consequence}: add attr.class=... or key-reference=... to select \
+         one of these: {}",
         describe_keys(session, &keys)
     );
     Err(CliError::new(ErrorCode::KeyFilter, message))

@@ -14,7 +14,7 @@ use crate::session::{Session, SessionManager};
 /// The attributes that `--attributes` must not set, each with the explanation for the error message.
 const RESERVED_ATTRIBUTES: [(A, &str); 4] = [
     (A::TOKEN, "use --session"),
-    (A::LABEL, "use the option for the label"),
+    (A::LABEL, "use the label option"),
     (A::CLASS, "the command sets it"),
     (A::KEY_TYPE, "the command sets it"),
 ];

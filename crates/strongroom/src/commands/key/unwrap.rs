@@ -89,7 +89,7 @@ fn unwrap_key(
 fn parse_iv(hex: &str) -> Result<Blob, CliError> {
     let iv = parse_hex(hex)?;
     if iv.is_empty() {
-        let message = "--initial-vector is empty: give the IV that `key wrap` printed";
+        let message = "--initial-vector is empty: pass the IV that `key wrap` printed";
         return Err(CliError::new(ErrorCode::Usage, message));
     }
     Ok(iv)
@@ -98,13 +98,13 @@ fn parse_iv(hex: &str) -> Result<Blob, CliError> {
 /// Returns the wrapped key from `--data`, or the possible decodings of the file that `--data-path` names.
 fn read_wrapped_key(arguments: &Unwrap) -> Result<Vec<Blob>, CliError> {
     if let Some(text) = &arguments.data {
-        let message = "--data isn't base64: give the bytes in a file with --data-path";
+        let message = "--data isn't base64: to pass raw bytes, put them in a file and use --data-path";
         let wrapped = from_base64(text).ok_or_else(|| CliError::new(ErrorCode::Usage, message))?;
         return Ok(vec![wrapped]);
     }
 
     let Some(path) = &arguments.data_path else {
-        return Err(CliError::new(ErrorCode::Usage, "there is no wrapped key: give --data or --data-path"));
+        return Err(CliError::new(ErrorCode::Usage, "there is no wrapped key: pass --data or --data-path"));
     };
     Ok(possible_decodings(read_output(path)?, "wrapped_key_data"))
 }

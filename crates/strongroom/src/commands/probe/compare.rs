@@ -34,12 +34,12 @@ pub(super) fn run(first: &ProfileArg, second: &ProfileArg, shows_all: bool) -> R
     let mut text = paragraph(format!(
         "{first} and {second} differ in {} of {}.",
         differences.len(),
-        pluralize(comparison.compared, "answer")
+        pluralize(comparison.compared, "result")
     ));
     for same_kind in differences.chunk_by(|a, b| a.kind == b.kind) {
         let heading = match same_kind[0].kind {
-            DifferenceKind::OnlyFirstRejects => format!("Only {first} refuses"),
-            DifferenceKind::OnlySecondRejects => format!("Only {second} refuses"),
+            DifferenceKind::OnlyFirstRejects => format!("Only {first} rejects"),
+            DifferenceKind::OnlySecondRejects => format!("Only {second} rejects"),
             DifferenceKind::Values => format!("Defaults and values, as {first} / {second}"),
             DifferenceKind::Codes => format!("Return codes, as {first} / {second}"),
         };

@@ -71,7 +71,7 @@ fn probe(arguments: &Probe, module: &Path, output: &Path) -> Result<Output, CliE
     options.read_only |= token.is_read_only;
     if options.read_only && is_continued {
         let message = format!(
-            "a read-only probe can't continue or clean up {}: name another --output",
+            "a read-only probe can't continue or clean up {}: choose another --output",
             output.display()
         );
         return Err(CliError::new(ErrorCode::FileExists, message));
@@ -143,7 +143,7 @@ fn read_unfinished(output: &Path) -> Result<Option<Answers>, CliError> {
     };
 
     let message = format!(
-        "{} exists and can't be continued ({problem}): delete it, or name another --output",
+        "{} exists and can't be continued ({problem}): delete it, or choose another --output",
         output.display()
     );
     Err(CliError::new(ErrorCode::FileExists, message))

@@ -86,7 +86,7 @@ impl PinSource {
     /// Explains where the PIN comes from. The user sees this message before confirming the probe.
     pub(super) fn describe(&self) -> String {
         match self {
-            Self::NoLogin => format!("It doesn't log in, unless you set {PROBE_PIN_VARIABLE}."),
+            Self::NoLogin => format!("The probe doesn't log in, unless you set {PROBE_PIN_VARIABLE}."),
             Self::PinPad => {
                 "The PIN pad asks at the start, at the end, and after each crash of the module.".to_owned()
             }
@@ -115,7 +115,7 @@ impl PinSource {
         {
             let problem = format!("the token takes PINs of {} to {} bytes", lengths.start(), lengths.end());
             if !super::confirm(&format!("This PIN may be wrong: {problem}. Send it?")) {
-                let message = format!("{problem}, so this one wasn't sent: correct it, or answer yes");
+                let message = format!("{problem}, so this PIN wasn't sent: fix it, or answer yes");
                 return Err(CliError::new(ErrorCode::Password, message));
             }
         }

@@ -25,10 +25,13 @@ pub(super) fn print_line(heading: &str, message: &str) {
 /// Prints what a read-only probe does. `is_requested` is false if the token has forced that mode, and the
 /// message then explains why.
 pub(super) fn print_read_only_plan(is_requested: bool) {
-    let reason = if is_requested { "" } else { ", because the token is write-protected or has one session" };
+    let reason =
+        if is_requested { "" } else { ", because the token is write-protected or allows only one session" };
     print_line(
         "reads",
-        &format!("only the token's description and its mechanisms{reason}. It creates and changes nothing."),
+        &format!(
+            "only the token's description and its mechanisms{reason}. The probe creates and changes nothing."
+        ),
     );
 }
 
@@ -43,33 +46,33 @@ pub(super) fn print_plan(options: &Options, label_prefix: &str, saved_answer_cou
 
     let kinds = if options.token_objects { "session and token objects" } else { "session objects" };
     let created_objects = format!(
-        "about {objects} {kinds}, a few at a time, with labels that begin with {label_prefix}. It deletes \
-         them again."
+        "about {objects} {kinds}, a few at a time, with labels that begin with {label_prefix}. The probe \
+         deletes them afterward."
     );
     print_line("creates", &created_objects);
 
     let other_objects = if options.allow_non_empty {
-        "It uses and deletes no other object, but a card with fixed key slots may overwrite one."
+        "The probe doesn't use or delete other objects, but a card with fixed key slots may overwrite one."
     } else {
         "If the token has any object, the probe only reads its description and its mechanisms."
     };
     print_line("others", other_objects);
 
     let load = format!(
-        "about {calls}, of which many are refused. They may fill the device's audit log, and one that \
-         crashes a shared device hits all its users. They include C_SeedRandom, and C_Logout after its own \
-         login."
+        "about {calls}, many of which the device will reject. They may fill its audit log, and a call that \
+         crashes a shared device affects all its users. They include C_SeedRandom, and C_Logout after the \
+         probe's own login."
     );
     print_line("calls", &load);
 
     let time = format!(
-        "about a minute on a software token. It generates about {rsa_keys} RSA key pairs: at 10 s each, that \
-         takes {slow_duration}."
+        "about a minute on a software token. The probe generates about {rsa_keys} RSA key pairs: at 10 s \
+         each, that takes {slow_duration}."
     );
     print_line("time", &time);
 
     if saved_answer_count > 0 {
-        let answers = pluralize(saved_answer_count, "answer");
+        let answers = pluralize(saved_answer_count, "result");
         print_line("continues", &format!("an unfinished file with {answers}"));
     }
 }
@@ -86,13 +89,13 @@ pub(super) fn report_outcome(
 ) -> Result<Output, CliError> {
     let Outcome { answers, unanswered, objects_before, objects_after, is_read_only } = outcome;
     let file = quoted(output);
-    let answer_count = pluralize(answers.count(), "answer");
+    let answer_count = pluralize(answers.count(), "result");
     let token_state = describe_token_state(outcome, label_prefix);
 
     if let Err(error) = result {
         return Err(probe_error(format!(
-            "{error}. {token_state}. The same command cleans up and continues {file}, which has \
-             {answer_count}"
+            "{error}. {token_state}. Run the same command again to clean up and continue {file}, which \
+             contains {answer_count}"
         )));
     }
     if !is_read_only && objects_before != objects_after {
@@ -107,7 +110,7 @@ pub(super) fn report_outcome(
 
     let mut text = paragraph(format!("Wrote {answer_count} to {}. {token_state}.", output.display()));
     if !unanswered.is_empty() {
-        text = text.blank_line().warning("These questions have no answer:");
+        text = text.blank_line().warning("These checks have no result:");
         text = unanswered.iter().fold(text, Text::detail);
     }
     text = text
@@ -136,11 +139,11 @@ fn describe_token_state(outcome: &Outcome, label_prefix: &str) -> String {
             format!("The token has {}, as before", pluralize(after, "object"))
         }
         Some((before, after)) => format!(
-            "The token had {} before and has {after} now; unless another application did that, check it with \
-             the device's tools",
+            "The token had {} before and has {after} now; unless another application caused the difference, \
+             check the token with the device's tools",
             pluralize(before, "object")
         ),
-        None => format!("Objects whose labels or IDs begin with {label_prefix} may be left"),
+        None => format!("Objects whose labels or IDs begin with {label_prefix} may remain on the token"),
     }
 }
 
@@ -148,8 +151,8 @@ fn describe_token_state(outcome: &Outcome, label_prefix: &str) -> String {
 /// standard output may be JSON that no person reads.
 fn warn_of_non_empty_token(object_count: usize) {
     let warning = format!(
-        "The token has {}, so the probe has only read its description and its mechanisms. For all answers, \
-         use an empty partition, or add --allow-non-empty.",
+        "The token has {}, so the probe has only read its description and its mechanisms. To run all \
+         checks, use an empty partition, or add --allow-non-empty.",
         pluralize(object_count, "object")
     );
     print_line("read-only", &warning);

@@ -66,7 +66,7 @@ pub(super) fn ca_bundle(home: &Home, has_other_endpoint: bool) -> Result<PathBuf
 
 fn read_bundle(path: &Path) -> Result<Vec<u8>, CliError> {
     files::read_at_most(path, MAX_BUNDLE_MIB).map_err(|error| {
-        let message = format!("{} can't be read: {error}; correct or unset AWS_CA_BUNDLE", path.display());
+        let message = format!("{} can't be read: {error}; fix or unset AWS_CA_BUNDLE", path.display());
         CliError::new(ErrorCode::File, message)
     })
 }

@@ -94,7 +94,7 @@ impl KitClusters {
         }
 
         Some(format!(
-            "{} had no effect on the tests that started their own clusters. Set options in the test kit \
+            "{} had no effect on the tests that started their own clusters. Set options in the test fixture \
              instead (docs/start/testing.md).",
             Vec::from_iter(names).join(", ")
         ))

@@ -184,7 +184,7 @@ impl TemporaryCluster {
         if (arguments.openssl || arguments.jce) && self.description.get("twin").is_some() {
             let _ = writeln!(
                 io::stderr(),
-                "the providers of --openssl and --jce ignore the twin, and see the profile standard"
+                "the providers of --openssl and --jce ignore the twin, and see the standard profile"
             );
         }
         if arguments.openssl {
@@ -231,7 +231,9 @@ impl TemporaryCluster {
         match wait_result {
             Ok(0) => self.exit_code_after_success(summary),
             Ok(exit_code) => exit_code,
-            Err(error) => fail(&format!("{} is lost: {error}", program.display()), EXIT_RUN_FAILED),
+            Err(error) => {
+                fail(&format!("waiting for {} failed: {error}", program.display()), EXIT_RUN_FAILED)
+            }
         }
     }
 
@@ -298,7 +300,7 @@ impl TemporaryCluster {
         // started a new daemon, which doesn't know the earlier fault plans.
         if !self.is_daemon_running() {
             let message =
-                format!("{UNKNOWN}, because the daemon has ended: keep it running, or omit the option");
+                format!("{UNKNOWN}, because the daemon has stopped: keep it running, or omit the option");
             return fail(&message, EXIT_RUN_FAILED);
         }
 

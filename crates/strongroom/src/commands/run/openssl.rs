@@ -34,7 +34,7 @@ pub(crate) fn variables(parent: &Path, description: &Value) -> Result<Vec<(&'sta
         if !directory.exists() {
             let original = original_directory(variable, version_option);
             create_directory(&directory, &library, original.as_deref()).map_err(|error| {
-                CliError::new(ErrorCode::File, format!("{} can't be made: {error}", directory.display()))
+                CliError::new(ErrorCode::File, format!("{} can't be created: {error}", directory.display()))
             })?;
         }
         variables.push((variable, directory.display().to_string()));

@@ -17,15 +17,17 @@ use crate::commands::softhsm::run_directory::{RunDirectory, ignored_options_warn
 use crate::daemon;
 use crate::error::CliError;
 
-const UNUSED_WARNING: &str = "no program has used the cluster. If the build tool has reported cached or \
-    up-to-date tests, make it run them, as `gradle test --rerun` does. Otherwise load the module in \
-    $PKCS11_MODULE, or for tests that load SoftHSM, run `strongroom softhsm on` (docs/start/testing.md)";
-const OWN_CLUSTERS_WARNING: &str = "no program has used the cluster. The tests have started their own \
-    clusters, for which they don't need `strongroom run`";
+const UNUSED_WARNING: &str = "no program has used the cluster. If the build tool reported cached or \
+                              up-to-date tests, force it to run them, for example with `gradle test \
+                              --rerun`. Otherwise, make the tests load the module in $PKCS11_MODULE, or run \
+                              `strongroom softhsm on` if they load SoftHSM (docs/start/testing.md)";
+const OWN_CLUSTERS_WARNING: &str = "no program has used the cluster. The tests started their own clusters, \
+                                    so they don't need `strongroom run`";
 const OLD_SDK_WARNING: &str = "no call has reached the AWS APIs either. An old SDK ignores \
     $AWS_ENDPOINT_URL_KMS and calls the real AWS: upgrade it, or pass it that endpoint";
-const WRONG_PIN_WARNING: &str = "the command has used SoftHSM tokens, but PKCS11_PIN had the PIN of the \
-    cluster. If the tests read that variable, put `env -u PKCS11_PIN` before the command";
+const WRONG_PIN_WARNING: &str = "the command used SoftHSM tokens, but PKCS11_PIN contained the temporary \
+                                 cluster's PIN. If the tests read that variable, put `env -u PKCS11_PIN` \
+                                 before the command";
 
 /// The warnings at the end of a run.
 pub(super) struct Summary {
@@ -87,6 +89,9 @@ impl Summary {
             lines.push(format!("{omitted} more never fired"));
         }
         if unfired_count > 0 {
+            if let Some(last_fault) = lines.last_mut() {
+                last_fault.push_str(" (docs/guides/troubleshooting.md#a-fault-doesnt-fire)");
+            }
             lines.extend(problems);
         }
 

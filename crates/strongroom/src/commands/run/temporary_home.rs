@@ -28,8 +28,8 @@ impl TemporaryHome {
 
         let directory = result.map_err(|error| {
             let message = format!(
-                "no directory can be made in {}: {error}; set {TEMPORARY_VARIABLE} to a directory that you \
-                 can write to",
+                "a directory can't be created in {}: {error}; set {TEMPORARY_VARIABLE} to a directory that \
+                 you can write to",
                 parent.display()
             );
             CliError::new(ErrorCode::File, message)

@@ -20,9 +20,10 @@ pub(crate) fn describe(directory: &TokenDirectory, label: &str) -> Option<String
 
     if directory.has_unprotected_copy() {
         return Some(format!(
-            "{token} has a copy by an earlier Strongroom, which can be read without the PIN, and whose \
-             changes SoftHSM doesn't see. One login after `strongroom softhsm on` protects it. Deleting the \
-             files strongroom.* there also does, but discards those changes."
+            "{token} contains a copy that an earlier version of Strongroom made. The copy can be read \
+             without the PIN, and SoftHSM doesn't see its changes. To protect it, log in once after \
+             `strongroom softhsm on`. You can also delete the files strongroom.* there, but that discards \
+             those changes."
         ));
     }
     if !directory.overlay_path().exists() {
@@ -44,8 +45,8 @@ pub(crate) fn describe(directory: &TokenDirectory, label: &str) -> Option<String
     }
     if overlay.is_some_and(|overlay| overlay.keeps_retired_pins()) {
         warnings.push(format!(
-            "{token} keeps PINs in strongroom.changes that decrypt its keys even after they are replaced. To \
-             end that, log in once as that file's owner after `strongroom softhsm on`."
+            "{token} keeps old PINs in strongroom.changes, which still decrypt its keys after they were \
+             replaced. To remove them, log in once as that file's owner after `strongroom softhsm on`."
         ));
     }
 

@@ -81,8 +81,8 @@ impl Claim {
         }
 
         Err(softhsm_error(format!(
-            "a daemon that doesn't answer in {} has locked it, perhaps in a container or a service with its \
-             own /tmp: give that its own copy, or mount the token read-only",
+            "a daemon that doesn't respond in {} has locked it, perhaps in a container or a service with \
+             its own /tmp: give that container or service its own copy, or mount the token read-only",
             home.display()
         )))
     }

@@ -34,7 +34,7 @@ use crate::system::libraries;
 pub(crate) fn run(command: &SoftHsmCommand) -> Result<Output, CliError> {
     if !strongroom_os::IS_LINUX {
         return Err(softhsm_error(
-            "taking SoftHSM's place needs Linux: use `strongroom run` and the module's own path",
+            "SoftHSM mode needs Linux: use `strongroom run` and the module's own path",
         ));
     }
 
@@ -65,20 +65,20 @@ fn turn_on(library: &SoftHsmLibrary, force: bool, is_strict: bool) -> Result<Out
             if installed.is_empty() {
                 return Err(error);
             }
-            warnings.push(format!("SoftHSM still answers at {path}, because {}.", error.message()));
+            warnings.push(format!("SoftHSM's library is still at {path}, because {}.", error.message()));
             continue;
         }
 
         let twin = if is_strict { Some(strict::probe(&library_to_probe(switch)?)?) } else { None };
         let command = switch::turn_on(switch, &module, &own_path()?, twin.as_deref())?;
-        text = text.paragraph(format!("Strongroom now answers at {path}."));
+        text = text.paragraph(format!("SoftHSM mode is now on for {path}."));
         warnings.extend(installation_warnings(switch, library));
         installed.push((path, command));
     }
 
     let message = format!(
-        "This is only for tests: whoever can read the directory of a new token has its keys. {} brings \
-         SoftHSM back.",
+        "This is only for tests: anyone who can read a new token's directory can read its keys. To restore \
+         SoftHSM, run {}.",
         suggested_command("off", library)
     );
     let (first_path, command) = &installed[0];
@@ -107,7 +107,9 @@ fn installation_warnings(switch: &Switch, library: &SoftHsmLibrary) -> Vec<Strin
 
     let mut warnings = Vec::new();
     if library.path.is_none() && !switch::is_managed_by_dpkg(switch) {
-        warnings.push(format!("An upgrade of SoftHSM brings it back at {path}. Run this command after it."));
+        warnings.push(format!(
+            "Upgrading SoftHSM restores its library at {path}. Run this command again after each upgrade."
+        ));
     }
     if switch.original().exists() && switch.defaults().config.is_none() {
         warnings.push(format!("The default configuration of {path} is unknown: set SOFTHSM2_CONF."));
@@ -130,20 +132,20 @@ fn turn_off(library: &SoftHsmLibrary) -> Result<Output, CliError> {
     for switch in &switches {
         let path = switch.library.display();
         let Some(leftovers) = switch::turn_off(switch)? else {
-            text =
-                text.paragraph(format!("Strongroom isn't in the place of {path}, so nothing has changed."));
+            text = text.paragraph(format!("SoftHSM mode isn't on for {path}, so nothing has changed."));
             continue;
         };
 
         if leftovers.was_replaced {
             text =
-                text.paragraph(format!("{path} stays, because it isn't the module that `on` has installed."));
+                text.paragraph(format!("{path} was kept, because it isn't the module that `on` installed."));
             kept_paths.push(lossy(&switch.library));
         } else {
             text = text.paragraph(format!("{path} is as it was before `strongroom softhsm on`."));
         }
         for directory in &leftovers.kept_directories {
-            text = text.paragraph(format!("{} stays, because it has other files.", directory.display()));
+            text =
+                text.paragraph(format!("{} was kept, because it contains other files.", directory.display()));
             kept_paths.push(lossy(directory));
         }
     }
@@ -167,15 +169,17 @@ fn status(library: &SoftHsmLibrary) -> Result<Output, CliError> {
         let path = switch.library.display();
         let command = if state == State::On { switch.command() } else { None };
         text = text.paragraph(match &command {
-            Some(command) => format!("Strongroom answers at {path}, with the command {}.", command.display()),
-            None => format!("Strongroom isn't in the place of {path}."),
+            Some(command) => {
+                format!("SoftHSM mode is on for {path}, with the command {}.", command.display())
+            }
+            None => format!("SoftHSM mode is off for {path}."),
         });
 
         if state != State::Off {
             problems.extend(installation_problem(switch, command.as_deref()));
         } else if commands.iter().any(Option::is_some) {
             // Strongroom has replaced SoftHSM's library at an earlier path, but not at this one.
-            problems.push(format!("SoftHSM still answers at {path}"));
+            problems.push(format!("SoftHSM's library is still at {path}"));
         }
         commands.push(command.as_deref().map(lossy));
     }

@@ -204,8 +204,8 @@ pub(crate) fn ignored_options_warning(profile: Profile, node_count: usize) -> Op
         return None;
     }
 
-    let warning = "--profile and --nodes had no effect on the command's SoftHSM tokens: each has two nodes, \
-                   and the profile standard or a twin.";
+    let warning = "--profile and --nodes had no effect on the command's SoftHSM tokens: each token has two \
+                   nodes, and uses the standard profile or a twin.";
     Some(warning.to_owned())
 }
 

@@ -80,7 +80,8 @@ pub(super) fn find(path_option: Option<&Path>) -> Result<Vec<Switch>, CliError> 
     let switches = installed();
     if switches.is_empty() {
         return Err(softhsm_error(
-            "SoftHSM's library isn't in any usual place: install SoftHSM, or name libsofthsm2.so with --path",
+            "SoftHSM's library isn't in any of the usual places: install SoftHSM, or pass the path of \
+             libsofthsm2.so with --path",
         ));
     }
     Ok(switches)
@@ -89,7 +90,10 @@ pub(super) fn find(path_option: Option<&Path>) -> Result<Vec<Switch>, CliError> 
 /// Returns the absolute path of the file that is replaced for a value of `--path`.
 fn resolve_path_option(path: &Path) -> Result<PathBuf, CliError> {
     if path.is_dir() {
-        return Err(softhsm_error(format!("{} is a directory: name libsofthsm2.so in it", path.display())));
+        return Err(softhsm_error(format!(
+            "{} is a directory: pass the path of libsofthsm2.so itself",
+            path.display()
+        )));
     }
 
     // A link that a distribution has installed is followed to the real library.
@@ -183,8 +187,8 @@ pub(super) fn is_managed_by_dpkg(switch: &Switch) -> bool {
 pub(super) fn check_writable(library: &Path) -> Result<(), CliError> {
     match library.ancestors().skip(1).find(|directory| directory.exists()) {
         Some(directory) if !os_files::is_writable(directory) => Err(softhsm_error(format!(
-            "this user can't write to {}: run the command with sudo, or name a library of your own with \
-             --path",
+            "this user can't write to {}: run the command with sudo, or use --path to select a library that \
+             you own",
             directory.display()
         ))),
         _ => Ok(()),
@@ -222,7 +226,8 @@ pub(super) fn turn_on(
 ) -> Result<PathBuf, CliError> {
     let library = &switch.library;
     if library == module {
-        let message = format!("{} is Strongroom's own module: name SoftHSM's library", library.display());
+        let message =
+            format!("{} is Strongroom's own module: pass the path of SoftHSM's library", library.display());
         return Err(softhsm_error(message));
     }
     let module_content = read_binary(module)?;
@@ -362,7 +367,7 @@ fn check_no_side_files(switch: &Switch) -> Result<(), CliError> {
         "move it away".to_owned()
     };
     Err(softhsm_error(format!(
-        "{} exists, but no `strongroom softhsm on` has recorded it: {hint}",
+        "{} exists, but `strongroom softhsm on` has no record of it: {hint}",
         existing.display()
     )))
 }

@@ -33,8 +33,8 @@ pub(super) fn check_no_real_tokens(switches: &[Switch]) -> Result<(), CliError> 
     };
 
     Err(softhsm_error(format!(
-        "this machine has the SoftHSM token {:?} in {}, and SoftHSM wouldn't see what programs change \
-         in it: move real keys with `strongroom import softhsm`, or add --force",
+        "this machine has the SoftHSM token {:?} in {}, and SoftHSM wouldn't see changes made to it in \
+         SoftHSM mode: move real keys with `strongroom import softhsm`, or add --force",
         header.name(),
         directory.path().display()
     )))

@@ -1,5 +1,5 @@
 //! `strongroom status`: describes the daemon, its clusters and their problems. A [`Problem`] is a condition
-//! that needs the operator's attention, such as a stopped node. The output calls problems *troubles*.
+//! that needs the operator's attention, such as a stopped node. The JSON output calls them `troubles`.
 
 mod configuration;
 mod problems;
@@ -63,13 +63,13 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
 fn describe_stopped(arguments: &args::Status, home: &Home) -> Result<Output, CliError> {
     let path = home.path();
     if arguments.check {
-        let message = format!("no daemon runs in {}: run `strongroom up`", path.display());
+        let message = format!("no daemon is running in {}: run `strongroom up`", path.display());
         return Err(CliError::new(ErrorCode::NoDaemon, message));
     }
 
     let configuration = Configuration::find(&arguments.home, home, None);
     let text = Text::new()
-        .warning(format!("No daemon runs in {}. Start one with:", path.display()))
+        .warning(format!("No daemon is running in {}. Start one with:", path.display()))
         .copyable(format!("  {}", CommandTarget::of_home(path).command("up")));
     let text = configuration.add_to_text(text::add_warnings(text, &configuration.warnings));
 

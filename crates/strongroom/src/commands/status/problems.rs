@@ -74,7 +74,7 @@ pub(super) fn check(problems: &[ClusterProblems]) -> Result<(), CliError> {
         None => (ErrorCode::Daemon, "the daemon".to_owned()),
     };
     let cause = problem.cause.as_deref().unwrap_or("Run `strongroom status`");
-    Err(CliError::new(code, format!("{subject} is in trouble: {}. {cause}", problem.text)))
+    Err(CliError::new(code, format!("{subject} has a critical problem: {}. {cause}", problem.text)))
 }
 
 /// Marks this machine's running nodes as disconnected if the daemon can't reach etcd. The daemon's status
@@ -104,8 +104,8 @@ pub(crate) fn inactive_apis_warning(home: &Home) -> Option<String> {
     let titles: Vec<_> = apis.iter().map(|api| api.title()).collect();
     let target = CommandTarget::of_home(home.path());
     Some(format!(
-        "The data directory has keys of {}, but the daemon doesn't serve the AWS APIs. To serve them, run \
-         `{}` and `{}`",
+        "The data directory contains keys for {}, but the daemon doesn't serve the AWS APIs. To serve them, \
+         run `{}` and `{}`",
         titles.join(" and "),
         target.command("down"),
         target.command("up --aws")

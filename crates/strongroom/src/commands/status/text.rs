@@ -32,7 +32,7 @@ pub(super) fn describe(
         let rows = affected
             .iter()
             .flat_map(|group| group.troubles.iter().map(|problem| problem_row(&group.name, problem)));
-        text = text.blank_line().table(&[Label("cluster"), Wrapped("trouble"), Fixed("since")], rows);
+        text = text.blank_line().table(&[Label("cluster"), Wrapped("problem"), Fixed("since")], rows);
     }
     text = add_warnings(text, warnings);
 
@@ -42,7 +42,7 @@ pub(super) fn describe(
     }
 
     text.blank_line().paragraph(format!("Daemon {}, process {}", status.version, status.pid)).fields([
-        ("home", status.home.display().to_string()),
+        ("data directory", status.home.display().to_string()),
         ("AWS API", super::aws_endpoint(status).as_str().unwrap_or_default().to_owned()),
         ("CA for AWS", super::aws_ca_bundle(status).unwrap_or_default().display().to_string()),
         ("store", status.etcd.clone().unwrap_or_default()),
@@ -64,15 +64,16 @@ fn headline(status: &Status, affected: &[&ClusterProblems]) -> Text {
 
     let text = Text::new();
     if is_daemon_affected && affected_count == 0 {
-        return text.warning("Trouble in the daemon.");
+        return text.warning("Problems in the daemon.");
     }
     if cluster_count == 0 {
-        return text.paragraph("The daemon runs, but it has no cluster. Create one with `strongroom up`.");
+        return text
+            .paragraph("The daemon is running, but it has no cluster. Create one with `strongroom up`.");
     }
     if affected_count == 0 {
         let node_count = status.clusters.iter().map(|cluster| cluster.nodes.len()).sum();
         return text.paragraph(format!(
-            "No trouble: {} with {}.",
+            "No problems: {} with {}.",
             pluralize(cluster_count, "cluster"),
             pluralize(node_count, "node")
         ));
@@ -80,9 +81,9 @@ fn headline(status: &Status, affected: &[&ClusterProblems]) -> Text {
 
     let daemon_prefix = if is_daemon_affected { "the daemon and in " } else { "" };
     if cluster_count == 1 {
-        text.warning(format!("Trouble in {daemon_prefix}the only cluster."))
+        text.warning(format!("Problems in {daemon_prefix}the only cluster."))
     } else {
-        text.warning(format!("Trouble in {daemon_prefix}{affected_count} of {cluster_count} clusters."))
+        text.warning(format!("Problems in {daemon_prefix}{affected_count} of {cluster_count} clusters."))
     }
 }
 
@@ -145,7 +146,7 @@ fn cluster_summary(cluster: &ClusterStatus, twins: &twin::Twins) -> String {
 /// Builds the table row for a problem. The problem's cause is printed below the row.
 fn problem_row(cluster: &str, Problem { severity, text, cause, since_ms, .. }: &Problem) -> Row {
     let is_bad = *severity == Severity::Bad;
-    let text = format!("{}{text}", if is_bad { "" } else { "Warning: " });
+    let text = format!("{}{text}", if is_bad { "Critical: " } else { "Warning: " });
     Row::new(&[&cluster, &text, &since_ms.map(format_start_time).unwrap_or_default()])
         .highlighted(is_bad)
         .with_note(cause.clone())

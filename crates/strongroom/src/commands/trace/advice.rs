@@ -71,9 +71,9 @@ fn repeated_setup(summary: &Summary) -> Vec<Advice> {
     if let Some(logins) = repeated_calls(summary, "C_Login") {
         advice.push(Advice::new(
             "login-per-operation",
-            format!("It logs in {logins} times for {operations}."),
+            format!("The application logs in {logins} times for {operations}."),
             "Log in once, and keep a session open. HSMs check passwords slowly on purpose, and lock a user \
-             after wrong ones.",
+             after too many wrong passwords.",
         ));
     }
 
@@ -84,15 +84,15 @@ fn repeated_setup(summary: &Summary) -> Vec<Advice> {
     if let Some(searches) = repeated_calls(summary, search_function) {
         advice.push(Advice::new(
             "search-per-operation",
-            format!("It searches for objects {searches} times for {operations}."),
-            "Search once, and keep the handle of the key.",
+            format!("The application searches for objects {searches} times for {operations}."),
+            "Search once, and keep the key's handle.",
         ));
     }
 
     if let Some(sessions) = repeated_calls(summary, "C_OpenSession") {
         advice.push(Advice::new(
             "session-per-operation",
-            format!("It opens {sessions} sessions for {operations}."),
+            format!("The application opens {sessions} sessions for {operations}."),
             "Keep a session for each thread.",
         ));
     }
@@ -128,9 +128,9 @@ fn long_lived_session_keys(summary: &Summary) -> Option<Advice> {
     let total_uses: u64 = summary.session_key_uses.values().sum();
     Some(Advice::new(
         "session-keys",
-        format!("It uses session keys {total_uses} times."),
-        "Create keys for long-lived work with CKA_TOKEN = true: a session key is on one HSM only, and lost \
-         with it.",
+        format!("The application uses session keys {total_uses} times."),
+        "Create keys for long-lived work with CKA_TOKEN = true: a session key exists on only one HSM, and \
+         is lost if that HSM fails.",
     ))
 }
 
@@ -151,13 +151,13 @@ fn leaked_session_objects(summary: &Summary) -> Option<Advice> {
 fn cloudhsm_rejections(summary: &Summary) -> impl Iterator<Item = Advice> {
     summary.cloudhsm_rejections.iter().map(|(Rejection { function, code, mechanism }, occurrences)| {
         let line = occurrences.first_line;
-        let mechanism = mechanism.as_ref().map(|name| format!(", by {name}")).unwrap_or_default();
+        let mechanism = mechanism.as_ref().map(|name| format!(", using {name}")).unwrap_or_default();
         let finding = match occurrences.calls {
             1 => format!(
-                "AWS CloudHSM would refuse a call of {function} with {code}, in line {line}{mechanism}."
+                "AWS CloudHSM would reject a call to {function} with {code}, in line {line}{mechanism}."
             ),
             calls => format!(
-                "AWS CloudHSM would refuse {calls} calls of {function} with {code}, the first in line \
+                "AWS CloudHSM would reject {calls} calls to {function} with {code}, the first in line \
                  {line}{mechanism}."
             ),
         };
@@ -165,8 +165,8 @@ fn cloudhsm_rejections(summary: &Summary) -> impl Iterator<Item = Advice> {
         Advice::new(
             "refused-by-cloudhsm",
             finding,
-            "Run the application with `--profile cloudhsm`, and correct what fails; \
-             docs/reference/fidelity.md lists the differences.",
+            "Run the application with `--profile cloudhsm`, and fix what fails; docs/reference/fidelity.md \
+             lists the differences.",
         )
     })
 }
@@ -176,8 +176,9 @@ fn twin_rejections(summary: &Summary) -> impl Iterator<Item = Advice> {
     summary.twin_rejections.iter().map(|(rejection, calls)| {
         Advice::new(
             "refused-by-twin",
-            format!("The twin's device refuses {}: {rejection}.", pluralize(*calls, "call")),
-            "Avoid what these lines of the file name, unless the application expects the refusal.",
+            format!("The twin's device rejects {}: {rejection}.", pluralize(*calls, "call")),
+            "Avoid the calls that these lines of the twin file describe, unless the application expects the \
+             error.",
         )
     })
 }
@@ -191,8 +192,8 @@ pub(super) fn for_explore(summary: &Summary) -> Vec<String> {
     }
 
     vec![format!(
-        "AWS CloudHSM would refuse {}. `strongroom trace summary` lists them for baseline/calls.jsonl, \
-         and `--profile cloudhsm` shows whether the command has a fallback.",
+        "AWS CloudHSM would reject {}. `strongroom trace summary` lists them for baseline/calls.jsonl, and \
+         `--profile cloudhsm` shows whether the command has a fallback.",
         pluralize(rejected as usize, "call")
     )]
 }
@@ -292,8 +293,8 @@ mod tests {
         }
         let Output::Text(text) = summary.to_text().without_json() else { panic!("no text") };
         for finding in [
-            "2 calls of C_GenerateKey with CKR_MECHANISM_INVALID, the first in line 1, by CKM_DES_KEY_GEN.",
-            "a call of C_GenerateKey with CKR_MECHANISM_INVALID, in line 2, by CKM_DES2_KEY_GEN.",
+            "2 calls to C_GenerateKey with CKR_MECHANISM_INVALID, the first in line 1, using CKM_DES_KEY_GEN.",
+            "a call to C_GenerateKey with CKR_MECHANISM_INVALID, in line 2, using CKM_DES2_KEY_GEN.",
         ] {
             assert!(text.contains(finding), "{text}");
         }

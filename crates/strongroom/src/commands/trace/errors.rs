@@ -12,8 +12,9 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Text, paragraph};
 
 /// The note below the list, which explains why a failed call can be missing from it.
-const FOOTNOTE: &str = "A call that finds no running node is listed when its process next reaches one. With \
-                        STRONGROOM_LOG=debug, an application prints its failed calls.";
+const FOOTNOTE: &str = "If no node was running when a call failed, the call is listed once its process \
+                        reaches a node again. Set STRONGROOM_LOG=debug to make an application print its own \
+                        failed calls (docs/guides/troubleshooting.md#a-call-fails).";
 
 /// A failed call and the process that made it, which are printed as a single JSON object.
 #[derive(Serialize)]
@@ -34,7 +35,7 @@ pub(super) fn list(selection: &ClusterArgs, limit: u16) -> Result<Output, CliErr
 
     let lines: Vec<String> = entries.iter().map(format_entry).collect();
     let text = if entries.is_empty() {
-        paragraph(format!("The daemon has seen no call of cluster {cluster} fail in the last hour."))
+        paragraph(format!("The daemon has seen no failed calls to cluster {cluster} in the last hour."))
     } else {
         lines.iter().fold(Text::new(), Text::copyable)
     };

@@ -58,7 +58,7 @@ fn record(home: &Home, cluster: &str) -> Result<Output, CliError> {
         if calls.lost > 0 {
             let _ = writeln!(
                 io::stderr(),
-                "{} calls were lost, because they came faster than this could print them",
+                "{} calls were lost, because they arrived faster than this command could print them",
                 calls.lost
             );
         }
@@ -142,8 +142,10 @@ fn summarize_file(path: &Path) -> Result<Summary, CliError> {
     }
 
     if summary.is_empty() {
-        let message =
-            format!("the recording {} has no calls: record while the application runs", path.display());
+        let message = format!(
+            "the trace file {} contains no calls: record the trace while the application runs",
+            path.display()
+        );
         return Err(CliError::new(ErrorCode::FileContent, message));
     }
     Ok(summary)
@@ -155,5 +157,5 @@ fn open_recording(path: &Path) -> io::Result<Box<dyn Read>> {
 }
 
 fn read_error(path: &Path, error: &io::Error) -> CliError {
-    CliError::new(ErrorCode::File, format!("the recording {} can't be read: {error}", path.display()))
+    CliError::new(ErrorCode::File, format!("the trace file {} can't be read: {error}", path.display()))
 }

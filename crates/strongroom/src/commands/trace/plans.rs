@@ -34,7 +34,7 @@ pub(super) fn from_file(path: &Path, choice: &Choice) -> Result<Output, CliError
     check_length(&bytes)?;
 
     let text = strongroom_text::decode(&bytes).map_err(|error| {
-        CliError::new(ErrorCode::FileContent, format!("the recording {} {error}", path.display()))
+        CliError::new(ErrorCode::FileContent, format!("the trace file {} {error}", path.display()))
     })?;
     list_plans(text.as_bytes(), choice, ASSUMED_NODES)
 }
@@ -116,8 +116,8 @@ fn append_new_calls(
 fn list_plans(recording: &[u8], choice: &Choice, node_count: usize) -> Result<Output, CliError> {
     let recording = Recording::parse_single_cluster(recording);
     if !recording.has_targets() {
-        let message = "the recording has no PKCS#11 call that can fail, and no AWS call: record while the \
-                       application makes some";
+        let message = "the trace contains no PKCS#11 call that can fail, and no AWS call: record it while \
+                       the application makes such calls";
         return Err(CliError::new(ErrorCode::Explore, message));
     }
 
@@ -155,7 +155,7 @@ fn plan_row(plan: &Plan) -> Row {
 
 fn check_length(recording: &[u8]) -> Result<(), CliError> {
     if recording.len() as u64 > MAX_RECORDING {
-        let message = "the recording has more than 128 MiB: record a shorter run";
+        let message = "the trace is larger than 128 MiB: record a shorter run";
         return Err(CliError::new(ErrorCode::Explore, message));
     }
     Ok(())

@@ -287,14 +287,16 @@ impl Summary {
         }
         for (reason, calls) in &self.no_forecast {
             let calls = pluralize(*calls, "call");
-            text = text
-                .paragraph(format!("No forecast for CloudHSM for {calls} {}.", NoForecast::explain(reason)));
+            text = text.paragraph(format!(
+                "The CloudHSM compatibility check skipped {calls} {}.",
+                NoForecast::explain(reason)
+            ));
         }
 
         if self.has_truncated_line {
             text = text
                 .blank_line()
-                .paragraph("The last line of the recording is incomplete, so its call isn't counted.");
+                .paragraph("The last line of the trace is incomplete, so its call isn't counted.");
         }
         text
     }

@@ -85,14 +85,15 @@ pub(super) fn warnings(
     // `first_crypto_user` is set only if that user's saved password turned out to be wrong, and was removed.
     if let Some(user) = secrets.and_then(|secrets| secrets.first_crypto_user.as_ref()) {
         warnings.push(format!(
-            "The first crypto user, {user}, has changed the password: add `--crypto-user {user}:-` to save it"
+            "The password of the first crypto user, {user}, has changed: add `--crypto-user {user}:-` to \
+             save it"
         ));
     }
 
     for user in secrets.iter().flat_map(|secrets| &secrets.crypto_users) {
         if user.pin().len() > PORTABLE_PIN_LEN {
             warnings.push(format!(
-                "Some clients read only {PORTABLE_PIN_LEN} bytes of a PIN, and that of {} is longer",
+                "Some clients read only {PORTABLE_PIN_LEN} bytes of a PIN, and the PIN of {} is longer",
                 user.username
             ));
         }
@@ -101,7 +102,8 @@ pub(super) fn warnings(
     let has_cloudhsm_options =
         !options.quirks.is_empty() || options.hsm_type.is_some() || options.mode.is_some();
     if has_cloudhsm_options && cluster.profile != Profile::CloudHsm {
-        warnings.push("--hsm-type, --mode and --quirk change only clusters of --profile cloudhsm".to_owned());
+        warnings
+            .push("--hsm-type, --mode and --quirk apply only to clusters with --profile cloudhsm".to_owned());
     }
     warnings
 }

@@ -198,7 +198,10 @@ fn verify_and_save_password(
 
     match (result, password) {
         (PasswordCheck::NoUser, _) => {
-            let hint = format!("create one with `strongroom user create --cluster {cluster}`");
+            let hint = format!(
+                "create one with `strongroom user create --cluster {cluster} --username {name} --role \
+                 {role}`"
+            );
             Err(conflict_error(cluster, &format!("it has no {role} {name} ({hint})")))
         }
         (_, None) if saved.is_none() && role == Role::CryptoUser => {
@@ -216,9 +219,7 @@ fn verify_and_save_password(
         (PasswordCheck::Wrong, Some(_))
             if role == Role::Admin && saved.is_none() && requires_quorum(home, cluster)? =>
         {
-            Ok(Some(format!(
-                "The officer {name} has another password than the given one, which wasn't saved"
-            )))
+            Ok(Some(format!("The given password for the officer {name} is wrong, so it wasn't saved")))
         }
         (PasswordCheck::Wrong, Some(_)) => Err(wrong_password_error(cluster, role, &name)),
     }
@@ -255,15 +256,18 @@ fn verify_password(
 fn wrong_password_error(cluster: &str, role: Role, name: &UserName) -> CliError {
     let is_first_officer = role == Role::Admin && *name == UserName::first_officer();
     let user = if is_first_officer { "the officer" } else { name.as_str() };
-    let hint = format!("change it with `strongroom user change-password --cluster {cluster}`");
-    conflict_error(cluster, &format!("{user} has another password ({hint})"))
+    let hint = format!(
+        "change it with `strongroom user change-password --cluster {cluster} --username {name} --role \
+         {role}`"
+    );
+    conflict_error(cluster, &format!("{user} has a different password ({hint})"))
 }
 
 /// Returns the error for an existing cluster that differs from the options in the described way.
 fn conflict_error(cluster: &str, difference: &str) -> CliError {
     let message = format!(
-        "cluster {cluster} already exists, and {difference}. `up` doesn't change an existing cluster: choose \
-         another --cluster or --home"
+        "cluster {cluster} already exists, and {difference}. `up` can't change that in an existing cluster: \
+         choose another --cluster or --home"
     );
     CliError::new(ErrorCode::ClusterExists, message)
 }

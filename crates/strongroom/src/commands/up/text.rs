@@ -39,7 +39,7 @@ pub(crate) fn describe(cluster: &Value) -> Text {
 /// Appends the next step for a cluster that is waiting for a certificate from the user's CA (`--own-ca`).
 pub(super) fn add_certificate_step(text: Text, cluster: &str) -> Text {
     let instruction =
-        "Then save its certificate request, sign that with your CA, and run `strongroom cluster initialize`:";
+        "Then save its certificate request, sign it with your CA, and run `strongroom cluster initialize`:";
     let command = suggestions::command(&format!("cluster certificates --cluster {cluster} --save pems"));
     text.blank_line().paragraph(instruction).copyable(format!("  {command}"))
 }
@@ -49,8 +49,9 @@ fn add_warnings(mut text: Text, cluster: &Value) -> Text {
     let overridden: Vec<_> = strings(&cluster["twin"]["overridden"]).collect();
     if !overridden.is_empty() {
         let overridden = overridden.join(", ");
-        text = text
-            .paragraph(format!("These answers would weaken keys, and need --weak-defaults: {overridden}."));
+        text = text.paragraph(format!(
+            "These probe results would weaken keys, so they apply only with --weak-defaults: {overridden}."
+        ));
     }
     if cluster["saved_quorum"] == true {
         text = text.paragraph(secrets::saved_quorum_note(as_str_or_empty(&cluster["cluster"])));
@@ -60,8 +61,10 @@ fn add_warnings(mut text: Text, cluster: &Value) -> Text {
         text = text.warning(format!("{warning}."));
     }
     for alias in strings(&cluster["kms_seed"]["moved_aliases"]) {
-        text = text
-            .warning(format!("{alias} keeps another target than the seed file's. UpdateAlias changes it."));
+        text = text.warning(format!(
+            "{alias} points to a different key than in the seed file, and wasn't changed. To change it, \
+             call UpdateAlias."
+        ));
     }
     text
 }
@@ -118,7 +121,7 @@ fn describe_token(token: &Value) -> String {
 fn describe_address(node: &Value) -> Option<String> {
     let address = node["address"].as_str()?;
     Some(match address.strip_prefix("0.0.0.0:") {
-        Some(port) => format!("port {port} of all addresses of this machine (node {})", node["node"]),
+        Some(port) => format!("port {port} on all addresses of this machine (node {})", node["node"]),
         None => format!("{address} (node {})", node["node"]),
     })
 }
@@ -126,11 +129,11 @@ fn describe_address(node: &Value) -> Option<String> {
 /// States who can inject faults. Returns `None` for a cluster without `--remote-faults`.
 fn describe_remote_faults(remote_faults: &Value) -> Option<String> {
     Some(match remote_faults.get("port")?.as_u64() {
-        Some(port) => format!("all clients can cause them, over TLS at port {port}"),
+        Some(port) => format!("all clients can inject them, over TLS at port {port}"),
         None if strongroom_os::is_portable() => {
-            "only this user can cause them; add --listen for others".to_owned()
+            "only this user can inject them; add --listen for others".to_owned()
         }
-        None => "all users of this machine can cause them".to_owned(),
+        None => "all users of this machine can inject them".to_owned(),
     })
 }
 

@@ -78,7 +78,7 @@ fn delete(sessions: &SessionManager, user: &User, approval: &ApprovalOption) -> 
     let name = display_name(user.role, &user.username);
     let mut text = paragraph(format!("Deleted {name} {}.", session.describe_login()));
     if let Some(default_user) = new_default_user {
-        text = text.warning(format!("Commands that name no user now log in as {default_user}."));
+        text = text.warning(format!("Commands that don't specify a user now log in as {default_user}."));
     }
     Ok(text.with_json(user_json(user.role, &user.username)))
 }
@@ -185,8 +185,8 @@ fn password_output(text: Text, mut data: Value, password_file: Option<PathBuf>) 
 
     data["password_file"] = json!(file.to_string_lossy());
     let notice = format!(
-        "The new password is saved in plaintext in {}, as the former one was. To keep it off the disk and \
-         out of backups, delete the user's entry there.",
+        "The new password is saved in plaintext in {}, as the old one was. To keep it off the disk and out \
+         of backups, delete the user's entry there.",
         file.display()
     );
     text.paragraph(notice).with_json(data)

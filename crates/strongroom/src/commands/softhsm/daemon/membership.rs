@@ -138,7 +138,7 @@ impl Membership {
         }
         if !is_trusted {
             return Err(softhsm_error(
-                "another user's daemon serves it, so it can't get this run's options: end that user's \
+                "another user's daemon serves it, so this run's options can't be applied: stop that user's \
                  programs",
             ));
         }

@@ -11,7 +11,7 @@ PAGE = Path(__file__).parents[3] / "docs/guides/pytest.md"
 
 def test_the_programs_on_the_page_work(pytester: pytest.Pytester) -> None:
     programs = [block.split("```")[0] for block in PAGE.read_text().split("```python\n")[1:]]
-    assert len(programs) == 8
+    assert len(programs) == 9
     pytester.makepyfile(**{f"test_{number}": program for number, program in enumerate(programs)})
     # The exploring test has three runs.
-    pytester.runpytest().assert_outcomes(passed=10)
+    pytester.runpytest().assert_outcomes(passed=11)

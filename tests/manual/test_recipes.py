@@ -6,6 +6,8 @@ import pages
 from reader import BIN, Reader
 
 TARGET = BIN.parent
+# The title of the page. The commands below it start the cluster that all recipes use.
+INTRODUCTION = "Connecting PKCS#11 clients"
 TEMPORARY = "".join(f"{kind}_temp_path {kind}; " for kind in ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"])
 VERIFY = "openssl dgst -sha256 -verify <(openssl x509 -in web.pem -pubkey -noout) -signature data.sig data"
 JAVA = """
@@ -38,13 +40,13 @@ class Recipe(Reader):
         self.type(f"mount --bind {TARGET}/debian-13/usr /usr && hash -r")
 
     def engine(self):
-        self.type_sections("PKCS#11 clients", "OpenSSL", "The PKCS#11 engine")
+        self.type_sections(INTRODUCTION, "OpenSSL", "The PKCS#11 engine")
         self.type(VERIFY)
         self.type("export OPENSSL_CONF=$PWD/engine.cnf")
         self.nginx(self.blocks("nginx")[1])
 
     def provider(self):
-        self.type_sections("PKCS#11 clients", "OpenSSL", "pkcs11-provider")
+        self.type_sections(INTRODUCTION, "OpenSSL", "pkcs11-provider")
         self.type(f"OPENSSL_CONF= {VERIFY}")
         self.nginx("ssl_certificate_key /path/to/web.key;")
 
@@ -61,7 +63,7 @@ class Recipe(Reader):
 
     def java(self):
         self.type("export JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData'")
-        self.type_sections("PKCS#11 clients", "Java (SunPKCS11)")
+        self.type_sections(INTRODUCTION, "Java (SunPKCS11)")
         self.save("Recipe.java", JAVA % self.blocks("java")[0])
         self.type("java Recipe.java")
 
@@ -111,7 +113,7 @@ class NewerOpenSsl(Recipe):
             self.type(f"mkdir {version} && cd {version} && PATH={TARGET}/openssl/{version}/bin:$PATH")
             self.type("openssl version", f"^OpenSSL {version}")
             # Its last command verifies the certificate.
-            self.type_sections("OpenSSL engine and provider")
+            self.type_sections("Using the OpenSSL engine and provider")
 
 
 if __name__ == "__main__":

@@ -32,6 +32,20 @@ class InPython(Reader):
         self.save("test_template.py", test.replace("KeyType.AES", "KeyType.GENERIC_SECRET"))
         self.type("pytest -q test_template.py", "AttributeTypeInvalid", "doesn't allow CKA_ENCRYPT", ok=False)
         self.through("STRONGROOM_LOG", "--quirk zero-iv=off", "MechanismParamInvalid", ok=False)
+        self.check_profile_options()
+
+    def check_profile_options(self):
+        self.through("--list-mechanisms", "AES-GCM")
+        self.through("--slot 0", "CKR_SLOT_ID_INVALID", "vendor-slot-ids=off", ok=False)
+        self.through("vendor-slot-ids=off", "ECDSA")
+
+        self.through("NON_FIPS", "profile cloudhsm")
+        self.type("strongroom up --cluster fips --profile cloudhsm")
+        generate = "strongroom key generate-asymmetric-pair ec --curve ed25519 --public-label a --private-label a"
+        self.type(f"{generate} --cluster staging", "Generated")
+        self.type(f"{generate} --cluster fips", "NON_FIPS", ok=False)
+        for change in ["strict", "cloudhsm --quirk unique-ids=on"]:
+            self.type(f"strongroom up --cluster fips --profile {change}", "SR-CLUSTER-EXISTS", ok=False)
 
 
 class InJava(unittest.TestCase):

@@ -58,93 +58,99 @@ macro_rules! quirks {
 quirks! {
     /// Attribute templates must follow AWS's tables of allowed, required and default attributes.
     VendorTemplates = "vendor-templates", true;
-    /// PKCS#11 functions that AWS's library lacks return `CKR_FUNCTION_NOT_SUPPORTED`.
+    /// PKCS#11 functions that AWS's library doesn't implement return `CKR_FUNCTION_NOT_SUPPORTED`.
     MissingFunctions = "missing-functions", true;
-    /// Opening a read-only session fails with `CKR_FUNCTION_FAILED`, as before Client SDK 5.5.
+    /// Opening a read-only session fails with `CKR_FUNCTION_FAILED`, as it did before Client SDK 5.5.
     NoReadOnlySessions = "no-read-only-sessions", false;
     /// Only CloudHSM's key types and sizes are allowed.
     VendorSizes = "vendor-sizes", true;
-    /// One call with a key accepts at most about 16 kB of data; the exact limit depends on the mechanism.
+    /// A call that uses a key accepts at most about 16 kB of data. The exact limit depends on the mechanism.
     DataLimits = "data-limits", true;
-    /// ECDH requires an X9.63 key derivation function and rejects `CKD_NULL`, unless the client has
-    /// `ecdh_without_kdf`.
+    /// ECDH requires an X9.63 key derivation function and rejects `CKD_NULL`, unless the client's setting
+    /// `ecdh_without_kdf` is on.
     KdfRequired = "kdf-required", true;
     /// RSA-OAEP and its mask generation function (MGF1) must use the same hash.
     OaepSameHash = "oaep-same-hash", true;
     /// Derived keys have `CKA_LOCAL` set to true, as generated keys do.
     DerivedIsLocal = "derived-is-local", true;
-    /// All clients can store certificates, also without their option `certificate_storage`.
+    /// All clients can store certificates, even if their setting `certificate_storage` is off.
     CertificateStorage = "certificate-storage", false, permits;
-    /// The wrapping mechanisms of Client SDK 3 work: `CKM_AES_KEY_WRAP` and `CKM_AES_KEY_WRAP_PAD`.
+    /// Client SDK 3's wrapping mechanisms, `CKM_AES_KEY_WRAP` and `CKM_AES_KEY_WRAP_PAD`, are allowed.
     Sdk3Wraps = "sdk3-wraps", false, permits;
-    /// Two keys can't have the same `CKA_ID`, unless they form a key pair or the ID is empty. It's on for
-    /// `hsm1.medium`.
+    /// Two keys can't have the same `CKA_ID`, unless they form a key pair or the ID is empty. This quirk is
+    /// on by default for `hsm1.medium`.
     UniqueIds = "unique-ids", false;
     /// When AES-GCM encrypts or wraps, the HSM generates the IV, and the operation must be single-part.
     DrawnIv = "drawn-iv", true;
     /// `CKM_ECDSA`, `CKM_RSA_PKCS`, `CKM_RSA_PKCS_PSS` and pure `CKM_CLOUDHSM_EDDSA` work only in single-part
     /// operations.
     OnePart = "one-part", true;
-    /// Library, slot and token have AWS's names, versions and flags, and the token of the cluster `default`
+    /// The library, slot and token report AWS's names, versions and flags. The token of the cluster `default`
     /// has the label `hsm1`.
     VendorIdentity = "vendor-identity", true;
     /// Slot IDs begin at `0x2000000000000001` instead of 0, except on Windows.
     VendorSlotIds = "vendor-slot-ids", true;
     /// `C_Initialize` fails with `CKR_GENERAL_ERROR` if no node can be reached.
     ConnectAtInitialize = "connect-at-initialize", true;
-    /// The list of mechanisms is AWS's. It has some that don't work, and lacks some that do.
+    /// `C_GetMechanismList` returns AWS's list, which includes some mechanisms that don't work, and omits
+    /// some that do.
     VendorMechanismList = "vendor-mechanism-list", true;
-    /// Refusals have the return codes of AWS's library instead of the standard's.
+    /// Rejected calls return the same error codes as AWS's library, instead of the codes that the standard
+    /// specifies.
     VendorCodes = "vendor-codes", true;
-    /// Ed25519 keys have the type `CKK_EC`, sign only with `CKM_CLOUDHSM_EDDSA`, and can't be imported.
+    /// Ed25519 keys have the key type `CKK_EC`, and sign only with `CKM_CLOUDHSM_EDDSA`. Only the Java
+    /// provider can import them.
     VendorEddsa = "vendor-eddsa", true;
-    /// In FIPS mode, ECDSA doesn't sign with a hash that is weaker than the key, and a generated secret has
-    /// at least 14 bytes.
+    /// In FIPS mode, ECDSA doesn't sign with a hash that is weaker than the key, and a generated secret must
+    /// be at least 14 bytes long.
     FipsStrength = "fips-strength", true;
-    /// Generated RSA and EC private keys, and derived keys, must have `CKA_SENSITIVE`.
+    /// `CKA_SENSITIVE` must be true for generated RSA and EC private keys, and for derived keys.
     SensitiveKeys = "sensitive-keys", true;
-    /// A key from ECDH without a key derivation function must have `CKA_EXTRACTABLE`.
+    /// `CKA_EXTRACTABLE` must be true for a key that ECDH derives without a key derivation function.
     ExtractableEcdh = "extractable-ecdh", true;
-    /// A label has at most 127 characters.
+    /// A label can be at most 127 characters long.
     ShortLabels = "short-labels", true;
-    /// Where the HSM generates the IV of AES-GCM, the application's buffer for it must be all zeros.
+    /// When the HSM generates the IV for AES-GCM, the IV buffer that the application passes must contain only
+    /// zeros.
     ZeroIv = "zero-iv", true;
-    /// `CK_GCM_PARAMS` must have the member `ulIvBits`, and OAEP's `pSourceData` must be NULL.
+    /// `CK_GCM_PARAMS` must include the member `ulIvBits`, and OAEP's `pSourceData` must be NULL.
     ExactParameters = "exact-parameters", true;
-    /// A read-only session can't create session objects either.
+    /// A read-only session can't create any objects, not even session objects.
     ReadOnlyCreatesNothing = "read-only-creates-nothing", true;
-    /// `C_OpenSession` accepts a callback, which AWS's library refuses.
+    /// `C_OpenSession` accepts a callback, although AWS's library rejects callbacks.
     SessionCallbacks = "session-callbacks", false, permits;
-    /// The handle of a token key differs in each process.
+    /// A token key has a different handle in each process.
     PerProcessHandles = "per-process-handles", true;
-    /// A token key that is on too few nodes fails already in `C_SignInit` and the other `Init` functions,
-    /// which costs a request.
+    /// If too few nodes have a token key, the error comes from `C_SignInit` or another `Init` function,
+    /// instead of the operation itself. This check costs one extra request.
     ValidateKeyAtInit = "validate-key-at-init", true;
-    /// Commands refuse what cloudhsm-cli refuses, and show its values for key lengths, check values, pages
-    /// and the FIPS state.
+    /// Commands reject the input that cloudhsm-cli rejects. They also match its key lengths, check values,
+    /// pagination and FIPS state in their output.
     VendorCli = "vendor-cli", true;
-    /// The Java provider throws AWS's own exceptions where the JCA specifies others, and GCM's IV reads as
-    /// zeros until it's known.
+    /// The Java provider throws AWS's own exceptions instead of those that the JCA specifies. `getIV()`
+    /// returns zeros until the HSM has generated the GCM IV.
     VendorExceptions = "vendor-exceptions", true;
-    /// Every crypto user finds the public keys and the certificates of all others.
+    /// Every crypto user can find the public keys and certificates of all other users.
     PublicObjects = "public-objects", true, permits;
-    /// A key can be shared with at most seven users, who can't derive keys from it. With `vendor-cli`, they
-    /// get AWS's message for what only the owner can do.
+    /// A key can be shared with at most seven users, and those users can't derive keys from it. If
+    /// `vendor-cli` is also on, they see AWS's error message when they attempt an operation that only the
+    /// owner can perform.
     SharingLimits = "sharing-limits", true;
-    /// `sensitive-keys` also applies to generated, imported and unwrapped secret keys.
+    /// The rule of `sensitive-keys` also applies to generated, imported and unwrapped secret keys.
     SensitiveSecrets = "sensitive-secrets", true;
-    /// A public key can't have `CKA_DERIVE`.
+    /// `CKA_DERIVE` can't be true for a public key.
     NoPublicDerive = "no-public-derive", true;
-    /// Despite AWS's tables, a private EC key has `CKA_EC_POINT`, and the template of a public key can have
-    /// `CKA_EXTRACTABLE` true.
+    /// Contrary to AWS's tables, a private EC key has the attribute `CKA_EC_POINT`, and a public key's
+    /// template can set `CKA_EXTRACTABLE` to true.
     ExtraAttributes = "extra-attributes", true, permits;
-    /// A new password has at least 8 characters instead of 7.
+    /// A new password must be at least 8 characters long, instead of 7.
     LongPasswords = "long-passwords", true;
-    /// Under `vendor-cli`, commands refuse `token=true` among the attributes of a new key.
+    /// If `vendor-cli` is also on, commands reject `token=true` in the attributes of a new key.
     NoTokenAttribute = "no-token-attribute", true;
-    /// Under `vendor-cli`, `key list --verbose` shows an officer only references and labels.
+    /// If `vendor-cli` is also on, `key list --verbose` shows only key references and labels to an officer.
     BriefAdminList = "brief-admin-list", true;
-    /// The response to `CreateHsm` has no `EniIp` and `EniId` yet, unless the request names the address.
+    /// The response to `CreateHsm` doesn't include `EniIp` and `EniId`, unless the request specifies the IP
+    /// address.
     LateHsmAddress = "late-hsm-address", true;
 }
 

@@ -29,8 +29,9 @@ def summary():
     yield "## Summary"
     comparable = [row for row in ALL if row.ours or not row.not_replayed]
     yield (
-        f"**{sum(map(agrees, ALL))} of {len(comparable)} comparable observations agree.** The others are "
-        f"[different on purpose](#observed-differences). Another {len(ALL) - len(comparable)} can't be compared."
+        f"**Strongroom agrees with {sum(map(agrees, ALL))} of {len(comparable)} comparable observations.** "
+        "In the other cases, it [differs on purpose](#observed-differences). "
+        f"Another {len(ALL) - len(comparable)} observations can't be compared."
     )
     rows = []
     for name, area in AREAS.items():
@@ -38,31 +39,40 @@ def summary():
         counts = [sum(row.kind in kinds for row in own) for kinds in KINDS.values()]
         unknown = " ".join(f"{prose(text)}." for text in area["unknown"])
         rows.append([area_link(area["title"], area), len(own), sum(map(agrees, own)), *counts, unknown])
-    yield table(["area", "observations", "agree", *(f"rest on {heading}" for heading in KINDS), "unknown"], rows)
+    yield table(
+        ["area", "observations", "in agreement", *(f"based on {kind}" for kind in KINDS), "still unknown"], rows
+    )
 
 
 def differences():
     yield "## Observed differences"
+    yield "In these cases, Strongroom deliberately behaves differently. Each link leads to a description of the call."
     rows = [[link(row), answer(row.answer), answer(row.ours), prose(row.reason)] for row in ALL if row.ours]
     yield table(["observation", "CloudHSM", "Strongroom", "reason"], rows)
 
 
 def guesses():
     yield "## Guesses"
-    yield "Where the sources leave a part open, Strongroom has to choose. Don't let a program depend on that part."
+    yield (
+        "Where the sources show only part of a behavior, Strongroom has to guess the rest. "
+        "Don't write programs that depend on these guesses."
+    )
     rows = [[link(row), answer(row.answer), prose(row.guess)] for row in ALL if row.guess]
-    yield table(["observation", "known", "guess"], rows)
+    yield table(["observation", "what is known", "Strongroom's guess"], rows)
 
 
 def conflicts():
     yield "## Conflicting sources"
-    yield "A measurement counts more than a user's output, and that more than prose."
+    yield (
+        "When sources disagree, this page trusts a measurement over the output that a user has posted, "
+        "and a user's output over documentation."
+    )
     rows = [
         [link(row), f"{answer(row.answer)} ({cite(row.sources)})", f"{prose(other['say'])} ({cite(other['sources'])})"]
         for row in ALL
         if (other := row.conflict)
     ]
-    yield table(["observation", "this page follows", "the other side"], rows)
+    yield table(["observation", "what this page assumes", "what other sources say"], rows)
 
 
 def attribute_cells():
@@ -72,15 +82,22 @@ def attribute_cells():
     overriding = dict.fromkeys(entry["observation"] for entry in cells.EVIDENCE["overridden"])
     sources = dict.fromkeys(entry["source"] for entry in cells.EVIDENCE["confirmed"])
     yield (
-        f"**{len(unconfirmed):,} of the {len(cells.CELLS):,} cells have no other evidence than the tables**, including "
-        f"{len(unconfirmed.intersection(refusals))} of the {len(refusals)} that call an attribute unsupported. If a "
-        "program works on CloudHSM and one of these refuses it, use `--quirk vendor-templates=off`."
+        "AWS documents in tables which attributes each kind of key supports. "
+        f"**For {len(unconfirmed):,} of the {len(cells.CELLS):,} cells, those tables are the only evidence.** That "
+        f"includes {len(unconfirmed.intersection(refusals))} of the {len(refusals)} cells that mark an attribute as "
+        "unsupported. If a program works on CloudHSM, but Strongroom rejects one of its templates because of such a "
+        "cell, use `--quirk vendor-templates=off`."
     )
     yield (
-        f"Each such cell is a `?` below. A letter is confirmed ({cite(sources)}), and a `!` is overridden by "
-        f"{', '.join(link(OBSERVATIONS[name]) for name in overriding)}. "
-        "[`attribute_tables.txt`](../../tests/cloudhsm/attribute_tables.txt) has the same layout with all letters, "
-        "and explains them."
+        "In the chart below, each character is one cell. "
+        "[`attribute_tables.txt`](../../tests/cloudhsm/attribute_tables.txt) shows all cells in the same layout, "
+        "and explains the columns and the letters."
+    )
+    yield (
+        "- `?` is a cell for which AWS's tables are the only evidence.\n"
+        f"- A letter or digit is a cell that another source confirms: {cite(sources)}.\n"
+        "- `!` is a cell where Strongroom follows an observation instead: "
+        f"{', '.join(link(OBSERVATIONS[name]) for name in overriding)}."
     )
 
     marks = {}
@@ -94,9 +111,10 @@ def attribute_cells():
 
 def observations():
     yield (
-        "`works` means that the call succeeds, and `refused` that it fails in a way that the sources don't show. "
-        "Messages are compared by their beginning: Strongroom may add a hint. The kind of evidence, the version of "
-        "the Client SDK, the HSM type and the mode are those of the first source, as far as it states them."
+        'In the tables, "works" means that the call succeeds, and "rejected" means that it fails with an error that '
+        "the sources don't show. Only the beginning of a message is compared, because Strongroom may add a hint. The "
+        "kind of evidence, the Client SDK version, the HSM type and the mode are those of the first source, as far as "
+        "it states them."
     )
     for name, area in AREAS.items():
         yield f"## {area['title']}"
@@ -110,7 +128,7 @@ def observations():
 
 def credits_():
     yield "## Credits"
-    yield "These people and projects published what their clusters answered. This page takes only facts from them."
+    yield "These people and projects published how their clusters responded. This page uses only facts from them."
     by_credit = {}
     for name, source in SOURCES.items():
         by_credit.setdefault(source["credit"], []).append(name)
@@ -140,7 +158,7 @@ def evidence(row):
 def answer(value):
     """Returns an answer. Cases with the same answer share it."""
     if isinstance(value, str):
-        return value if value in (WORKS, REFUSED) else f"`{value}`"
+        return {WORKS: "works", REFUSED: "rejected"}.get(value, f"`{value}`")
     cases = {}
     for case, text in value.items():
         cases.setdefault(text, []).append(f"`{case}`" if case.startswith(("-", "java-")) else prose(case))

@@ -28,13 +28,14 @@ const OPERATIONS: [&str; 4] = ["create", "generate", "unwrap", "derive"];
 const UNSUPPORTED: u8 = b'N';
 
 const LEGEND: &str = "\n\
-    Each table below leaves out the attributes and operations that its kind of key doesn't support. `get` is\n\
-    `C_GetAttributeValue`, and `set` is `strongroom key set-attribute`. Besides the words at the\n\
-    [top of the page](#attributes), the tables use these:\n\n\
-    | word | meaning |\n|---|---|\n\
-    | default only | Any other value gives `CKR_ATTRIBUTE_VALUE_INVALID` |\n\
-    | standard | The rule of `standard` applies |\n\
-    | - | The attribute isn't supported: `CKR_ATTRIBUTE_TYPE_INVALID` |\n";
+    Each table below omits the attributes and operations that its kind of key doesn't support. The column `get` refers to\n\
+    `C_GetAttributeValue`, and the column `set` to `strongroom key set-attribute`. In addition to the entries that are\n\
+    [explained above](#reading-the-tables), the tables use these:\n\n\
+    | entry | meaning |\n\
+    |---|---|\n\
+    | default only | The template can only contain the default value. Any other value fails with `CKR_ATTRIBUTE_VALUE_INVALID` |\n\
+    | standard | The rule of the `standard` profile applies |\n\
+    | - | The attribute isn't supported, so the call fails with `CKR_ATTRIBUTE_TYPE_INVALID` |\n";
 
 /// Returns the legend, and each table below its heading.
 pub(crate) fn tables() -> String {

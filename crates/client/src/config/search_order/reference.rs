@@ -6,11 +6,11 @@ mod generated;
 use super::{Caller, Step};
 
 const CALLERS: [(&str, Caller<'_>); 6] = [
-    ("the module", Caller::Module),
-    ("the libraries for OpenSSL, Java and Windows", Caller::Library { files: &[] }),
+    ("the PKCS#11 module", Caller::Module),
+    ("the OpenSSL, Java and Windows libraries", Caller::Library { files: &[] }),
     ("`libcloudhsm_pkcs11.so`, `cloudhsm-cli`", Caller::AwsName { file: "", tool: "" }),
-    ("commands for keys and users", Caller::KeyCommand { is_default_home_used: false }),
-    ("commands for the daemon", Caller::DaemonCommand),
+    ("key and user commands", Caller::KeyCommand { is_default_home_used: false }),
+    ("daemon commands", Caller::DaemonCommand),
     ("`configure`", Caller::Configure),
 ];
 
@@ -18,16 +18,16 @@ const CALLERS: [(&str, Caller<'_>); 6] = [
 const fn term(step: Step) -> &'static str {
     match step {
         Step::Argument => "argument",
-        Step::AwsFileInRun => "AWS's file in a run",
+        Step::AwsFileInRun => "AWS's file during a test run",
         Step::ConfigVariable => "`STRONGROOM_CONFIG`",
-        Step::HomeOfConfig => "home of `STRONGROOM_CONFIG`",
+        Step::HomeOfConfig => "data directory of `STRONGROOM_CONFIG`",
         Step::HomeVariable => "`STRONGROOM_HOME`",
         Step::AwsVariable => "`CLOUDHSM_CONFIG_FILENAME`",
         Step::AwsFile => "AWS's file",
-        Step::DefaultHome => "default home",
-        Step::UserDirectory => "user's directories",
-        Step::SystemDirectory => "system's directories",
-        Step::AwsModuleFile => "AWS's file for PKCS#11",
+        Step::DefaultHome => "default data directory",
+        Step::UserDirectory => "user directories",
+        Step::SystemDirectory => "system directories",
+        Step::AwsModuleFile => "AWS's PKCS#11 file",
     }
 }
 
@@ -37,6 +37,6 @@ fn reference_has_the_current_search_orders() {
         let steps: Vec<_> = caller.order().iter().copied().map(term).collect();
         format!("| {name} | {} |\n", steps.join(", "))
     });
-    let table = format!("| program | order |\n|---|---|\n{}", rows.concat());
+    let table = format!("| program | search order |\n|---|---|\n{}", rows.concat());
     generated::assert_current("reference/client-configuration.md", &table);
 }

@@ -70,7 +70,7 @@ pub(crate) fn base() -> String {
 /// Returns the files that differ from a commit, also those that git doesn't have yet. A moved file counts under both names.
 pub(crate) fn since(commit: &str) -> Result<Vec<String>, TaskError> {
     git(&["rev-parse", "--verify", "--end-of-options", &format!("{commit}^{{commit}}")]).map_err(|_| {
-        TaskError::new(format!("{commit} is no commit of this repository: `git log` lists them"))
+        TaskError::new(format!("{commit} isn't a commit in this repository: `git log` lists the commits"))
     })?;
     let changed = git(&["diff", "--name-only", "--no-renames", "-z", commit, "--"])?;
     let new = git(&["ls-files", "--others", "--exclude-standard", "-z"])?;

@@ -56,8 +56,8 @@ impl Build {
     /// Prints the size of the default level's build, and fails if it has outgrown its limits.
     pub(crate) fn check_size(&self) -> Result<(), TaskError> {
         let size = format!(
-            "The build has {} of at most {MAX_PACKAGES} packages, and {} of at most {MAX_TEST_PROGRAMS} test \
-             programs.",
+            "The build contains {} packages (limit: {MAX_PACKAGES}) and {} test programs (limit: \
+             {MAX_TEST_PROGRAMS}).",
             self.packages.len(),
             self.test_programs.len()
         );
@@ -144,13 +144,12 @@ fn run(what: &str, command: &mut Command, shows_warnings: bool) -> Result<Build,
     command.args(["--message-format", rendered]).stdin(Stdio::null()).stdout(Stdio::piped());
     with_large_pages(command);
     let mut child =
-        command.spawn().map_err(|error| TaskError::new(format!("cargo can't be started: {error}")))?;
+        command.spawn().map_err(|error| TaskError::new(format!("cannot start cargo: {error}")))?;
     let messages = BufReader::new(child.stdout.take().expect("a pipe"));
 
     let mut build = Build::default();
     for line in messages.lines() {
-        let line =
-            line.map_err(|error| TaskError::new(format!("cargo's messages can't be read: {error}")))?;
+        let line = line.map_err(|error| TaskError::new(format!("cannot read cargo's messages: {error}")))?;
         // Build scripts and macros may print, too.
         let Ok(message) = serde_json::from_str::<Value>(&line) else { continue };
         match message["reason"].as_str() {
@@ -170,7 +169,8 @@ fn run(what: &str, command: &mut Command, shows_warnings: bool) -> Result<Build,
             _ => {}
         }
     }
-    let status = child.wait().map_err(|error| TaskError::new(format!("cargo is lost: {error}")))?;
+    let status =
+        child.wait().map_err(|error| TaskError::new(format!("cannot wait for cargo to exit: {error}")))?;
     if !status.success() {
         return Err(TaskError::new("\nFailed: build"));
     }

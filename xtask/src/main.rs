@@ -44,29 +44,38 @@ use std::process::ExitCode;
 use step::TaskError;
 
 const USAGE: &str = "\
-cargo xtask quickstart [--home DIR]   build, bring up a cluster, serve HTTPS with a key in it, say what comes next
-                                      (the cluster's home is target/quickstart unless named)
-cargo xtask install [--prefix DIR]    build and install the command, the module and the providers, by default in ~/.local
-                                      (--etcd adds support for several machines; --binaries DIR replaces the build)
-cargo xtask uninstall [--prefix DIR]  remove those files, and keep all data directories
-cargo xtask test                      install what the tests need, then lint, build, and run the default level
-cargo xtask test --full               the same with the slow tests, other systems, all versions and all vectors
-cargo xtask test --since COMMIT       the default level, and what `check` adds for the changes since a commit
-cargo xtask test NAME [--full]        only the folders, modules and crates of that name, such as `kms`, or tests whose names begin so
-cargo xtask check [--since COMMIT]    only what the changed files can affect, and the tests that failed last time
-cargo xtask check --list [...]        only print the patterns of those tests
-cargo xtask deny                      check the dependencies' advisories, licenses and sources
-cargo xtask lint                      only check Python files, shell scripts and workflows
-cargo xtask tools [--full]            only install what the tests need
-cargo xtask docs                      take the manual's screenshots again, and build its site in target/site
-                                      (STRONGROOM_BIN_DIR names binaries to use instead of a new build)
-cargo xtask docs --site-only          only build the site, which changes no file of the checkout
-cargo xtask dist [--target NAME]      make the packages that users install, in target/dist
-                                      (for this machine's architecture, or for x86_64, aarch64, all for both, windows or macos)
-cargo xtask dist --binaries DIR       the same of the binaries in DIR, instead of new ones for old systems
-cargo xtask try                       install each package of target/dist in a clean system, and time the first signature
-cargo xtask native                    on Windows or macOS: test the system's calls, cryptography, store and wheel
-cargo xtask windows COMMAND ...       run a command of cargo, such as `build` or `clippy`, for Windows
+Usage: cargo xtask TASK
+
+Getting started:
+  quickstart [--home DIR]   build Strongroom, start a cluster, and serve HTTPS with a key stored in it
+                            (the default data directory is target/quickstart/home)
+  install [--prefix DIR]    build and install the command, the module and the providers (default: ~/.local)
+      --etcd                also support clusters on several machines
+      --binaries DIR        install the binaries in DIR instead of building them
+  uninstall [--prefix DIR]  remove the installed files, but keep all data directories
+
+Testing:
+  test                      install the test tools, then lint, build, and run the default test level
+  test --full               also run the slow tests, other platforms, all versions and all test vectors
+  test --since COMMIT       run the default level, plus the tests that `check --since COMMIT` selects
+  test NAME [--full]        run only the directories, modules and crates called NAME, such as `kms`,
+                            or the tests whose names begin with NAME
+  check [--since COMMIT]    run the tests that your changes can affect, and the tests that failed last time
+      --list                print the patterns of those tests without running them
+  deny                      check the dependencies' security advisories, licenses and sources
+  lint                      only lint the Python files, shell scripts and workflows
+  tools [--full]            only install the tools that the tests need
+  native                    on Windows or macOS, test the system calls, cryptography, store and wheel
+  windows COMMAND ...       run a Cargo command, such as `build` or `clippy`, for the Windows target
+
+Documentation and packages:
+  docs                      retake the manual's screenshots, and build the manual's site in target/site
+                            (set STRONGROOM_BIN_DIR to use existing binaries instead of building them)
+  docs --site-only          only build the site, without changing any file in the checkout
+  dist [--target NAME]      build the packages in target/dist, by default for this machine's architecture
+                            (NAME is x86_64, aarch64, all for both architectures, windows or macos)
+  dist --binaries DIR       package the binaries in DIR instead of building binaries for old systems
+  try                       install each package from target/dist in a clean system, and time the first signature
 ";
 
 fn main() -> ExitCode {
@@ -80,9 +89,7 @@ fn main() -> ExitCode {
     let caller = env::current_dir().unwrap_or_else(|_| root());
     // Cargo starts us in the folder it was called in; everything here counts from the workspace.
     let outcome = env::set_current_dir(root())
-        .map_err(|error| {
-            TaskError::new(format!("the workspace {} can't be entered: {error}", root().display()))
-        })
+        .map_err(|error| TaskError::new(format!("cannot enter the workspace {}: {error}", root().display())))
         .and_then(|()| words.first().map_or(Ok(()), |task| native::check_task(task, env::consts::OS)))
         .and_then(|()| match words.as_slice() {
             #[cfg(unix)]

@@ -41,7 +41,7 @@ pub(crate) fn install() -> Result<(), TaskError> {
         output(Command::new("cp").args(["-r", "--parents"]).args(sources).arg(&copy))?;
 
         let mut kits = mvn(&["install", "-Denforcer.skip", "--file"]);
-        step("download the plugins for the Java kits", kits.arg(copy.join("kits")))?;
+        step("download the Maven plugins for the Java projects", kits.arg(copy.join("kits")))?;
         // No test has that tag, so this needs no `strongroom`.
         let mut sample = mvn(&["test", "-Dgroups=no-test", "--file"]);
         step("download JUnit for the Java sample", sample.arg(copy.join("kits/java/sample")))?;

@@ -33,7 +33,7 @@ pub(crate) fn check_task(task: &str, system: &str) -> Result<(), TaskError> {
 /// Runs [`TESTS`], the manual's `cargo build` and `pip install .`, and then the sample's tests. It sets no
 /// variable for the builds, because users have none.
 pub(crate) fn run() -> Result<(), TaskError> {
-    step("tests of the crates", cargo(&["test", "--locked"]).args(TESTS))?;
+    step("test the crates", cargo(&["test", "--locked"]).args(TESTS))?;
     // This also builds xtask, and Windows can't replace a running program.
     step("build", cargo(&["build", "--locked", "--target-dir"]).arg(target().join("native-build")))?;
 
@@ -41,7 +41,7 @@ pub(crate) fn run() -> Result<(), TaskError> {
     let system_python = if cfg!(windows) { "python" } else { "python3" };
     let python = if cfg!(windows) { "Scripts/python.exe" } else { "bin/python3" };
     step(
-        "make a Python environment",
+        "create a Python environment",
         Command::new(system_python).args(["-m", "venv", "--clear"]).arg(&folder),
     )?;
     let python = || Command::new(folder.join(python));
@@ -51,7 +51,7 @@ pub(crate) fn run() -> Result<(), TaskError> {
     step("build and install the wheel", install.env_remove("STRONGROOM_BIN_DIR"))?;
     let mut pytest = python();
     pytest.args(["-B", "-m", "pytest", "-p", "no:cacheprovider", "kits/python/sample"]);
-    step("tests of the sample", pytest.env_remove("STRONGROOM_BIN_DIR"))
+    step("test the Python sample", pytest.env_remove("STRONGROOM_BIN_DIR"))
 }
 
 #[cfg(test)]

@@ -128,7 +128,7 @@ pub(crate) fn install(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
     let downloads = needs.iter().map(|need| need.install());
     let downloaded = TaskError::all(downloads.chain([nextest::install()])).map_err(|error| {
         TaskError::new(format!(
-            "{error}\n\nMissing: what these steps install. To retry them, run:\n  cargo xtask tools"
+            "{error}\n\nMissing: the tools that the failed steps should have installed. To retry, run:\n  cargo xtask tools"
         ))
     });
     TaskError::all([downloaded, from_system])

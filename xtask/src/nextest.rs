@@ -148,7 +148,7 @@ impl Nextest {
         warnings::for_c_and_java(&mut run);
         run.env_remove(PORTABLE).envs(portable.then_some((PORTABLE, "1")));
 
-        let lost = |error| TaskError::new(format!("cargo-nextest can't be run: {error}"));
+        let lost = |error| TaskError::new(format!("cannot run cargo-nextest: {error}"));
         let mut child = run.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(lost)?;
         let mut events = BTreeMap::new();
         for line in BufReader::new(child.stdout.take().expect("a pipe")).lines() {
@@ -224,7 +224,7 @@ pub(crate) fn check_configuration(tests: &[Test]) -> Result<(), TaskError> {
 
     for (name, _) in text.split("test(/^").skip(1).filter_map(|rest| rest.split_once("/)")) {
         if !tests.iter().any(|test| test.name.starts_with(name)) {
-            return Err(TaskError::new(format!("no test is called {name}, which {CONFIGURATION} lists")));
+            return Err(TaskError::new(format!("{CONFIGURATION} lists {name}, but no test has that name")));
         }
     }
     Ok(())

@@ -69,7 +69,7 @@ pub(crate) fn make_system() -> Result<(), TaskError> {
     let list = target().join("debian.txt");
     if !archive.exists() || !fs::read_to_string(&list).is_ok_and(|listed| listed == include) {
         bootstrap(
-            "make a Debian system for the tests of packages",
+            "create a Debian system for the package tests",
             &["--variant=minbase", &include, SLIM],
             &archive,
         )?;
@@ -132,7 +132,7 @@ pub(crate) fn download_wheels() -> Result<(), TaskError> {
             REQUIREMENTS,
             HATCHLING,
         ]);
-        step("download the wheels for the Python kit", pip.arg("--wheel-dir").arg(folder))
+        step("download the wheels for testing the Python package", pip.arg("--wheel-dir").arg(folder))
     })
 }
 
@@ -140,10 +140,11 @@ pub(crate) fn download_wheels() -> Result<(), TaskError> {
 pub(crate) fn install_python_in(folder: &Path, packages: &[&str]) -> Result<(), TaskError> {
     let python = folder.join("bin/python3");
     if !has_python_packages(&python, packages) {
-        let system_python = output(Command::new("sh").args(["-c", system::FIND_PYTHON]))
-            .map_err(|_| TaskError::new("\nFailed: there is no Python 3.11 or later with the module venv"))?;
+        let system_python = output(Command::new("sh").args(["-c", system::FIND_PYTHON])).map_err(|_| {
+            TaskError::new("\nFailed: Python 3.11 or later with the venv module wasn't found")
+        })?;
         step(
-            "make a Python environment",
+            "create a Python environment",
             Command::new(system_python.trim()).args(["-m", "venv", "--clear"]).arg(folder),
         )?;
         step(

@@ -18,8 +18,8 @@ pub(crate) fn add(triple: &str) -> Result<(), TaskError> {
     let mut rustup = Command::new("rustup");
     step(&format!("install Rust for {triple}"), rustup.args(["target", "add", triple])).map_err(|error| {
         TaskError::new(format!(
-            "{error}\nRust has no standard library for {triple}: install it in the way that you installed Rust, or set RUSTC to a \
-             compiler that has it"
+            "{error}\nRust's standard library for {triple} is missing: install it the same way that you \
+             installed Rust, or set RUSTC to a compiler that includes it"
         ))
     })
 }

@@ -68,7 +68,7 @@ pub(crate) fn took(what: &str, began: Instant) {
 
 /// Lists the steps that took some time.
 pub(crate) fn print_times() {
-    announce("steps; installing and packing run beside others");
+    announce("time per step (installing and packaging run in parallel with other steps)");
     for (what, time) in TIMES.lock().expect("no step panics").iter().filter(|(_, time)| *time >= NOTABLE) {
         eprintln!("{:6.1} s  {what:.100}", time.as_secs_f64());
     }
@@ -116,7 +116,7 @@ pub(crate) fn output(command: &mut Command) -> Result<String, TaskError> {
 /// Runs a program and returns the JSON that it wrote to standard output.
 pub(crate) fn json(command: &mut Command) -> Result<Value, TaskError> {
     serde_json::from_str(&output(command)?)
-        .map_err(|error| TaskError::new(format!("`{}` printed no JSON: {error}", describe(command))))
+        .map_err(|error| TaskError::new(format!("`{}` didn't print valid JSON: {error}", describe(command))))
 }
 
 /// Returns cargo's description of the workspace's own packages.
@@ -130,7 +130,7 @@ pub(crate) fn cannot(verb: &str, path: &Path, error: &std::io::Error) -> TaskErr
 }
 
 fn cannot_start(command: &Command, error: &std::io::Error) -> TaskError {
-    TaskError::new(format!("`{}` can't be started: {error}", command.get_program().to_string_lossy()))
+    TaskError::new(format!("cannot start `{}`: {error}", command.get_program().to_string_lossy()))
 }
 
 fn describe(command: &Command) -> String {

@@ -39,11 +39,14 @@ fn install_python_pkcs11(folder: &Path) -> Result<(), TaskError> {
     )?;
     let entries = fs::read_dir(folder).map_err(|error| cannot("read", folder, &error))?;
     let archive = entries.flatten().map(|entry| entry.path()).find(|path| path.extension().is_some());
-    let archive =
-        archive.ok_or_else(|| TaskError::new(format!("pip left no archive in {}", folder.display())))?;
+    let archive = archive
+        .ok_or_else(|| TaskError::new(format!("pip didn't download an archive into {}", folder.display())))?;
     let mut tar = Command::new("tar");
     tar.arg("--directory").arg(folder).arg("--extract").arg("--file").arg(&archive);
-    step("unpack its tests", tar.args(["--strip-components=1", "--wildcards", "*/tests/*"]))?;
+    step(
+        "unpack the tests of python-pkcs11",
+        tar.args(["--strip-components=1", "--wildcards", "*/tests/*"]),
+    )?;
     step(
         &format!("pip install {PARAMETERIZED}"),
         &mut pip(&["install", "--no-deps", PARAMETERIZED, "--target"]),

@@ -105,7 +105,7 @@ fn affected(files: &[String]) -> Result<Selection, TaskError> {
     if !unknown.is_empty() {
         let more = if unknown.len() > NAMED_FILES { " and others" } else { "" };
         let named = unknown[..unknown.len().min(NAMED_FILES)].join(", ");
-        eprintln!("The whole default level runs, because xtask/src/table names no tests for {named}{more}.");
+        eprintln!("The whole default level runs, because xtask/src/table lists no tests for {named}{more}.");
     }
     Ok(selection)
 }
@@ -178,8 +178,8 @@ fn run_tests(selection: &Selection, with_sdk: bool) -> Result<(), TaskError> {
     }
     if outcomes.is_empty() {
         return Err(TaskError::new(
-            "no test of this level has that name: add --full, or name a crate, a folder or module of tests/, or \
-             the beginning of a test's name",
+            "no test at this level matches that name: add --full, or specify a crate, a directory or module in \
+             tests/, or the beginning of a test's name",
         ));
     }
 
@@ -209,14 +209,14 @@ fn keep_cheaper(outcomes: &mut [Outcome], repetitions: Vec<Outcome>) {
 fn conclude(mut outcomes: Vec<Outcome>, left_out: usize) -> Result<(), TaskError> {
     outcomes.sort_by(|one, other| other.cpu_seconds.total_cmp(&one.cpu_seconds));
     let list = budget::write_times(&outcomes)?;
-    announce(&format!("tests with the most CPU time; {} has all", list.display()));
+    announce(&format!("tests that used the most CPU time ({} lists all tests)", list.display()));
     for outcome in outcomes.iter().take(SLOWEST) {
         eprintln!("{:6.1} s  {}", outcome.cpu_seconds, outcome.id);
     }
     step::print_times();
     if left_out > 0 {
         announce(&format!(
-            "left to `cargo xtask test --full`: {left_out} tests, larger counts, other versions"
+            "skipped {left_out} tests; `cargo xtask test --full` runs them, and adds larger counts and more versions"
         ));
     }
 
@@ -232,7 +232,7 @@ fn report(failed: &[&Outcome]) -> Result<(), TaskError> {
     if failed.is_empty() {
         return Ok(());
     }
-    let mut lines = vec!["\nFailed: tests; `cargo xtask check` repeats them".to_owned()];
+    let mut lines = vec!["\nFailed: tests. To rerun them, run `cargo xtask check`.".to_owned()];
     lines.extend(failed.iter().copied().map(failures::summary));
     Err(TaskError::new(lines.join("\n")))
 }

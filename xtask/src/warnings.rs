@@ -25,7 +25,7 @@ pub(crate) fn judge(lints: Result<(), TaskError>) -> Result<(), TaskError> {
     }
 
     eprintln!(
-        "{}\nOnly CI's Rust, {RUST}, fails a run for that. This is {version}",
+        "{}\nWarnings fail a run only with Rust {RUST}, which CI uses. You are using {version}",
         findings.to_string().replace("Failed: ", "Warning: ")
     );
     Ok(())
@@ -33,7 +33,9 @@ pub(crate) fn judge(lints: Result<(), TaskError>) -> Result<(), TaskError> {
 
 /// Reports that a part of the toolchain couldn't check the code. That fails only in CI.
 pub(crate) fn lacks_component(name: &str) -> Result<(), TaskError> {
-    let text = format!("\nNot checked by {name}, which is missing. Run:\n  rustup component add {name}");
+    let text = format!(
+        "\nSkipped {name}, because it isn't installed. To install it, run:\n  rustup component add {name}"
+    );
     if env::var_os(DENY).is_some() {
         return Err(TaskError::new(text));
     }

@@ -68,14 +68,15 @@ impl Usage {
         let mut excesses = Vec::new();
         for (id, seconds) in self.unexpectedly_slow() {
             excesses.push(format!(
-                "  the test {id} took {seconds:.1} s, and has no allowance for more than {MAX_UNLISTED} s"
+                "  the test {id} took {seconds:.1} s, but the limit for unlisted tests is {MAX_UNLISTED} s"
             ));
         }
         for (name, used, allowed) in self.rows() {
             let tolerance = if name == TOTAL { TOTAL_TOLERANCE } else { GROUP_TOLERANCE };
             if used > allowed * tolerance {
-                excesses
-                    .push(format!("  the tests of `{name}` took {used:.0} s, and are allowed {allowed} s"));
+                excesses.push(format!(
+                    "  the tests of `{name}` took {used:.0} s, but their allowance is {allowed} s"
+                ));
             }
         }
         if excesses.is_empty() {
@@ -103,13 +104,15 @@ const TOTAL: &str = "all groups";
 
 impl fmt::Display for Usage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{:12} {:>9} {:>6}", "", "allowance", "use")?;
+        writeln!(f, "{:12} {:>9} {:>6}", "", "allowance", "used")?;
         for (name, used, allowed) in self.rows() {
             writeln!(f, "{name:12} {allowed:9} {used:6.0}")?;
         }
         match self.slowdown {
-            Some(slowdown) => writeln!(f, "The use is divided by {slowdown:.2} for this machine's speed."),
-            None => writeln!(f, "Not judged: this run has too few slow tests to tell this machine's speed."),
+            Some(slowdown) => {
+                writeln!(f, "Times are divided by {slowdown:.2} to adjust for this machine's speed.")
+            }
+            None => writeln!(f, "Not checked: too few slow tests ran to estimate this machine's speed."),
         }
     }
 }
@@ -123,9 +126,10 @@ pub(crate) fn patterns() -> impl Iterator<Item = &'static str> {
 /// Fails if a test has an allowance of its own, but isn't in the default level.
 pub(crate) fn check_listed(tests: &[Test]) -> Result<(), TaskError> {
     match tests.iter().find(|test| test.is_slow && listed_seconds(&test.id).is_some()) {
-        Some(test) => {
-            Err(TaskError::new(format!("the default level must have {}, which SLOW_TESTS lists", test.id)))
-        }
+        Some(test) => Err(TaskError::new(format!(
+            "SLOW_TESTS lists {}, so the default level must include that test",
+            test.id
+        ))),
         None => Ok(()),
     }
 }

@@ -72,5 +72,5 @@ fn tests_beyond_the_default_level_use_no_allowance() {
 fn run_without_known_slow_tests_is_not_judged() {
     let usage = Usage::of(&[passed(NEW_TEST, 5000.0)]);
     assert!(usage.check().is_ok());
-    assert!(usage.to_string().contains("Not judged"));
+    assert!(usage.to_string().contains("Not checked"));
 }

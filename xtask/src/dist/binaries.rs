@@ -41,7 +41,7 @@ impl Binaries {
         for file in FILES {
             if Processor::of(&folder.join(file))? != processor {
                 return Err(TaskError::new(format!(
-                    "{file} and {COMMAND} in {} are for different architectures: build both again",
+                    "{file} and {COMMAND} in {} are for different architectures: rebuild both",
                     folder.display()
                 )));
             }

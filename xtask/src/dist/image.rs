@@ -95,7 +95,7 @@ pub(super) fn c_library(processor: Processor) -> Result<PathBuf, TaskError> {
             "--variant=extract",
             "--include=libc6,libgcc-s1",
         ];
-        bootstrap("get the C library for the image", &options, &archive)?;
+        bootstrap("get the C library for the container image", &options, &archive)?;
     }
     Ok(archive)
 }
@@ -113,7 +113,7 @@ fn c_library_path(processor: Processor) -> PathBuf {
 fn layers(stage: &Stage) -> Result<[PathBuf; 2], TaskError> {
     let [system, ours] = ["system.tar", "files.tar"].map(|layer| stage.folder.join(layer));
     copy(&c_library(stage.processor)?, &system)?;
-    announce(&format!("make the image for {}", stage.processor.name));
+    announce(&format!("build the container image for {}", stage.processor.name));
     let files = stage.subfolder("files")?;
     add_files(stage, &files)?;
     for (action, owner, paths) in

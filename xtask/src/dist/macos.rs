@@ -59,7 +59,7 @@ pub(super) fn pack(binaries: &Path, folder: &Path) -> Result<(), TaskError> {
     copy(&binaries.join(MODULE), &create_folder(content.join("lib"))?.join(MODULE))?;
     copy(Path::new("LICENSE"), &content.join("LICENSE"))?;
     let mut archive = tar(&folder.join(format!("{name}.tar.gz")));
-    step(&format!("make {name}.tar.gz"), archive.args(["--gzip", "--directory"]).arg(&work).arg(&name))?;
+    step(&format!("create {name}.tar.gz"), archive.args(["--gzip", "--directory"]).arg(&work).arg(&name))?;
     fs::remove_dir_all(&work).map_err(|error| cannot("remove", &work, &error))?;
     wheel(binaries, folder)?;
     announce(&format!("packages for macOS: {}", folder.display()));
@@ -78,10 +78,10 @@ fn check(binary: &Path) -> Result<(), TaskError> {
     match File::open(binary).and_then(|mut file| file.read_exact(&mut header)) {
         Ok(()) if header == HEADER => Ok(()),
         Ok(()) => {
-            Err(TaskError::new(format!("{} is no macOS binary for Arm: build it again", binary.display())))
+            Err(TaskError::new(format!("{} isn't a macOS binary for Arm: rebuild it", binary.display())))
         }
         Err(error) => {
-            Err(TaskError::new(format!("{} can't be read ({error}): build it first", binary.display())))
+            Err(TaskError::new(format!("cannot read {} ({error}): build it first", binary.display())))
         }
     }
 }

@@ -121,7 +121,7 @@ pub(crate) fn try_packages() -> Result<(), TaskError> {
     toolchains::install_jdk()?;
 
     let mut script = system::as_root("tests/packages/platforms/try.sh")?;
-    step("try the packages", script.arg(target()).arg(system::search_path()))
+    step("test the packages", script.arg(target()).arg(system::search_path()))
 }
 
 /// Builds the binaries for Linux and for Windows. Without a target, it builds for this machine.
@@ -154,7 +154,7 @@ fn take(
     let check = |name: &str, count: usize, is_wanted: bool| {
         if count > 1 || (count == 0 && is_wanted) {
             return Err(TaskError::new(format!(
-                "--binaries names {count} directories with binaries for {name}: name exactly one"
+                "--binaries specifies {count} directories with binaries for {name}, but exactly one is needed"
             )));
         }
         Ok(())
@@ -203,7 +203,8 @@ fn pack(binaries: &[Binaries], windows: Option<&WindowsBinaries>) -> Result<(), 
     announce(&format!("packages for {}: {}", names.join(" and "), dist.folder.display()));
     if let Some(moved) = moved {
         eprintln!(
-            "The earlier packages include some for another architecture, so they are in {} now. `--target all` makes a set for both.",
+            "The previous packages were moved to {}, because some are for another architecture. To build \
+             packages for both architectures, use `--target all`.",
             moved.display()
         );
     }
@@ -242,13 +243,16 @@ pub(crate) fn java_provider(
     folder: &Path,
     version: &str,
 ) -> Result<PathBuf, TaskError> {
-    step("make the Java provider", java_build("kits/jce/build.sh").arg(folder).arg(version).args(libraries))?;
+    step(
+        "build the Java provider",
+        java_build("kits/jce/build.sh").arg(folder).arg(version).args(libraries),
+    )?;
     Ok(folder.join(format!("strongroom-jce-{version}.jar")))
 }
 
 /// Makes the jar of the JUnit extension in a folder, and returns its path.
 pub(crate) fn junit_extension(folder: &Path, version: &str) -> Result<PathBuf, TaskError> {
-    step("make the JUnit extension", java_build("kits/java/build.sh").arg(folder).arg(version))?;
+    step("build the JUnit extension", java_build("kits/java/build.sh").arg(folder).arg(version))?;
     Ok(folder.join(format!("strongroom-junit-{version}.jar")))
 }
 
@@ -264,7 +268,7 @@ fn wheel(binaries: &Path, folder: &Path) -> Result<(), TaskError> {
     let mut pip = Command::new(python_folder().join("bin/python3"));
     pip.args(["-m", "pip", "wheel", "--quiet", "--disable-pip-version-check", "--no-deps"]);
     pip.args(["--no-build-isolation", "--wheel-dir"]).arg(folder).arg(".");
-    step("make the Python wheel", pip.env("STRONGROOM_BIN_DIR", binaries))
+    step("build the Python wheel", pip.env("STRONGROOM_BIN_DIR", binaries))
 }
 
 fn python_folder() -> PathBuf {
@@ -275,7 +279,7 @@ fn python_folder() -> PathBuf {
 pub(crate) fn version() -> Result<String, TaskError> {
     let metadata = metadata()?;
     let version = metadata["packages"][0]["version"].as_str();
-    version.map(str::to_owned).ok_or_else(|| TaskError::new("`cargo metadata` told no version"))
+    version.map(str::to_owned).ok_or_else(|| TaskError::new("`cargo metadata` reported no version"))
 }
 
 /// Returns a command that creates an archive with a fixed order and root as the owner.

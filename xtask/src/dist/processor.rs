@@ -32,7 +32,8 @@ impl Processor {
         let meant: Vec<Self> = Self::ALL.into_iter().filter(is_meant).collect();
         if meant.is_empty() {
             return Err(TaskError::new(format!(
-                "there are no packages for the architecture `{name}`: use --target with x86_64 (or amd64), aarch64 (or arm64), all for both, windows or macos"
+                "unknown target `{name}`: --target accepts x86_64 (or amd64), aarch64 (or arm64), all (both \
+                 architectures), windows or macos"
             )));
         }
         Ok(meant)
@@ -42,13 +43,13 @@ impl Processor {
     pub(super) fn of(binary: &Path) -> Result<Self, TaskError> {
         let mut header = [0; 20];
         File::open(binary).and_then(|mut file| file.read_exact(&mut header)).map_err(|error| {
-            TaskError::new(format!("{} can't be read ({error}): build it first", binary.display()))
+            TaskError::new(format!("cannot read {} ({error}): build it first", binary.display()))
         })?;
         let matches =
             |one: &Self| header.starts_with(b"\x7fELF") && header[18..] == one.machine.to_le_bytes();
         Self::ALL.into_iter().find(matches).ok_or_else(|| {
             TaskError::new(format!(
-                "{} is no Linux binary for x86_64 or aarch64: build it again",
+                "{} isn't a Linux binary for x86_64 or aarch64: rebuild it",
                 binary.display()
             ))
         })
@@ -112,6 +113,8 @@ mod tests {
     #[test]
     fn a_binary_tells_its_processor() {
         assert!(Processor::of(&std::env::current_exe().unwrap()).unwrap().is_native());
-        assert!(Processor::of(Path::new("Cargo.toml")).unwrap_err().to_string().contains("no Linux binary"));
+        assert!(
+            Processor::of(Path::new("Cargo.toml")).unwrap_err().to_string().contains("isn't a Linux binary")
+        );
     }
 }

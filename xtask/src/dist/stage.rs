@@ -77,7 +77,7 @@ impl<'a> Stage<'a> {
             nfpm.current_dir(&self.folder)
                 .args(["package", "--packager", format, "--target"])
                 .arg(&self.dist.folder);
-            step(&format!("make the .{format} for {}", self.processor.name), &mut nfpm)?;
+            step(&format!("build the .{format} for {}", self.processor.name), &mut nfpm)?;
         }
         Ok(())
     }
@@ -103,7 +103,7 @@ impl<'a> Stage<'a> {
     pub(super) fn compress(&self, name: &str) -> Result<(), TaskError> {
         let mut tar = super::tar(&self.dist.folder.join(format!("{name}.tar.gz")));
         tar.args(["--gzip", "--directory"]).arg(&self.folder).arg(name);
-        step(&format!("make {name}.tar.gz"), &mut tar)
+        step(&format!("create {name}.tar.gz"), &mut tar)
     }
 
     /// Makes a folder among the files of the packages.

@@ -16,7 +16,7 @@ pub(super) fn download() -> Result<PathBuf, TaskError> {
     let archive = archive_path();
     if !archive.exists() {
         let options = ["--variant=extract", "--include=ca-certificates"];
-        bootstrap("get the CA certificates for the image", &options, &archive)?;
+        bootstrap("get the CA certificates for the container image", &options, &archive)?;
     }
     Ok(archive)
 }

@@ -36,11 +36,11 @@ impl WindowsBinaries {
     pub(super) fn of(folder: &Path) -> Result<Self, TaskError> {
         for file in FILES.map(|file| folder.join(file)) {
             let bytes = fs::read(&file).map_err(|error| {
-                TaskError::new(format!("{} can't be read ({error}): build it first", file.display()))
+                TaskError::new(format!("cannot read {} ({error}): build it first", file.display()))
             })?;
             if !is_for_x86_64(&bytes) {
                 return Err(TaskError::new(format!(
-                    "{} is no Windows binary for x86_64: build it again",
+                    "{} isn't a Windows binary for x86_64: rebuild it",
                     file.display()
                 )));
             }
@@ -126,7 +126,7 @@ mod tests {
         assert_eq!(complaint(&dll(b"\x64\x86")), None);
         assert!(WindowsBinaries::are_in(folder.path()));
         for other in [&dll(b"\x4c\x01")[..], &dll(b""), b"MZ", b"\x7fELF"] {
-            assert!(complaint(other).unwrap().contains("no Windows binary for x86_64"));
+            assert!(complaint(other).unwrap().contains("isn't a Windows binary for x86_64"));
         }
     }
 }

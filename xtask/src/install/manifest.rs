@@ -45,7 +45,8 @@ impl Manifest {
         };
         let Some(entries) = text.lines().map(parse_entry).collect() else {
             return Err(TaskError::new(format!(
-                "{} is damaged, so the installed files are unknown: remove them and that file by hand",
+                "{} is damaged, so it's unknown which files were installed: remove the installed files and \
+                 the damaged file by hand",
                 file.display()
             )));
         };
@@ -124,8 +125,9 @@ impl Manifest {
         }
 
         Err(TaskError::new(format!(
-            "Nothing was installed, because these files aren't from `cargo xtask install`:\n  {}\nRemove them, \
-             for example with `pip uninstall strongroom`, or name another directory with --prefix.",
+            "Nothing was installed, because the following files are in the way. `cargo xtask install` \
+             didn't create them, or they have changed since:\n  {}\nRemove these files, for example with \
+             `pip uninstall strongroom`, or specify another directory with --prefix.",
             taken.join("\n  ")
         )))
     }
@@ -207,5 +209,5 @@ fn cannot_change(path: &Path, error: &io::Error) -> TaskError {
     if error.kind() != ErrorKind::PermissionDenied {
         return cause;
     }
-    TaskError::new(format!("{cause}. Name a directory that you can write to with --prefix."))
+    TaskError::new(format!("{cause}. Use --prefix to specify a directory that you can write to."))
 }

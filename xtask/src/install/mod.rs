@@ -53,7 +53,7 @@ impl Options {
     fn prefix(&self) -> Result<PathBuf, TaskError> {
         let default = || Some(env::home_dir()?.join(".local"));
         let prefix = self.prefix.clone().or_else(default);
-        prefix.ok_or_else(|| TaskError::new("HOME isn't set: name a directory with --prefix"))
+        prefix.ok_or_else(|| TaskError::new("HOME isn't set: specify a directory with --prefix"))
     }
 }
 
@@ -94,8 +94,8 @@ pub(crate) fn install(words: &[&str], caller: &Path) -> Result<(), TaskError> {
 
     if !missing_tools.is_empty() {
         eprintln!(
-            "\nThe jars for Java weren't built, because PATH has no {}. To get them, install JDK 25 and \
-             Maven 3.10, and run this again.",
+            "\nThe jars for Java weren't built, because PATH has no {}. If you need the jars, install JDK 25 \
+             and Maven 3.10, and run this command again.",
             missing_tools.join(" and no ")
         );
     }
@@ -112,7 +112,8 @@ pub(crate) fn uninstall(words: &[&str], caller: &Path) -> Result<(), TaskError> 
     let prefix = options.prefix()?;
     let Some(manifest) = Manifest::open(&prefix)? else {
         return Err(TaskError::new(format!(
-            "`cargo xtask install` has installed nothing in {}: name its directory with --prefix",
+            "`cargo xtask install` has installed nothing in {}. If you installed Strongroom elsewhere, \
+             specify that directory with --prefix.",
             prefix.display()
         )));
     };
@@ -120,22 +121,28 @@ pub(crate) fn uninstall(words: &[&str], caller: &Path) -> Result<(), TaskError> 
     let commands = [users::daemons(&prefix), users::modes(&prefix, &manifest)].concat();
     if !commands.is_empty() {
         return Err(TaskError::new(format!(
-            "Nothing was removed, because the installation is in use. Run this first:\n  {}",
+            "Nothing was removed, because the installation is in use. Run the following, and try again:\n  {}",
             commands.join("\n  ")
         )));
     }
 
     for path in manifest.uninstall()? {
-        eprintln!("{} stays, because another program has changed it.", path.display());
+        eprintln!("{} wasn't removed, because it has changed since it was installed.", path.display());
     }
-    eprintln!("Removed Strongroom from {}. Data directories keep their clusters and keys.", prefix.display());
+    eprintln!(
+        "Removed Strongroom from {}. Your data directories, with their clusters and keys, were kept.",
+        prefix.display()
+    );
     Ok(())
 }
 
 fn print_next_steps(prefix: &Path) {
     let commands = users::daemons(prefix);
     if !commands.is_empty() {
-        eprintln!("\nRunning daemons keep the earlier build. To stop them:\n  {}", commands.join("\n  "));
+        eprintln!(
+            "\nRunning daemons keep using the earlier build until they restart. To stop them, run:\n  {}",
+            commands.join("\n  ")
+        );
     }
 
     let path = env::var_os("PATH").unwrap_or_default();
@@ -144,15 +151,20 @@ fn print_next_steps(prefix: &Path) {
     let installed = prefix.join(COMMAND_PATH).canonicalize().ok();
     let export = format!("export PATH={}:\"$PATH\"", quoted(prefix.join("bin")));
     match found {
-        None => eprintln!("\nThe command isn't in PATH. Add this to your shell's profile:\n  {export}"),
+        None => {
+            eprintln!("\n`strongroom` isn't in your PATH. Add this line to your shell's profile:\n  {export}")
+        }
         Some(other) if other.canonicalize().ok() != installed => {
             eprintln!(
-                "\nPATH finds {} first. Remove that installation, or run:\n  {export}",
+                "\nAnother installation, {}, takes precedence in your PATH. Remove it, or run:\n  {export}",
                 other.display()
             );
         }
         Some(_) => {}
     }
 
-    eprintln!("\nTo try it:\n  strongroom run -- strongroom user list");
+    eprintln!(
+        "\nTo try Strongroom, list the users of a temporary cluster:\n  strongroom run -- strongroom user list\n\
+         \nTo test your own application, see docs/start/testing.md."
+    );
 }

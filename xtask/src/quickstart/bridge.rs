@@ -98,8 +98,8 @@ fn library(folder_option: &str, package: &str) -> Result<PathBuf, TaskError> {
     let unpacked = root.join(installed.strip_prefix("/").unwrap_or(&installed));
     if !unpacked.is_file() {
         return Err(TaskError::new(format!(
-            "{} doesn't exist, and the package {package} is for another OpenSSL: put the system's `openssl` first \
-             in PATH",
+            "{} doesn't exist, and the package {package} is for a different version of OpenSSL: put the \
+             system's `openssl` first in PATH",
             installed.display()
         )));
     }

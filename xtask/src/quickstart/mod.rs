@@ -44,22 +44,22 @@ pub(crate) fn run(home: Option<&Path>) -> Result<(), TaskError> {
 
     let folder = target().join("quickstart");
     create_folder(&folder)?;
-    announce("bring up a cluster of two nodes");
+    announce("start a cluster of two simulated HSMs");
     let home = match home {
         Some(home) => home.to_path_buf(),
         None => demonstration_home(&folder)?,
     };
     let cluster = Cluster::up(&home, &folder, bridge)?;
 
-    announce("make an RSA and an EC key in the cluster");
+    announce("generate an RSA key and an EC key in the cluster");
     cluster.make_key(RSA_KEY, "rsa --modulus-size-bits 2048 --public-exponent 65537", "01")?;
     cluster.make_key(EC_KEY, "ec --curve secp256r1", "02")?;
 
-    announce("issue a certificate for the RSA key, with OpenSSL");
+    announce("issue a certificate for the RSA key with OpenSSL");
     let certificate = folder.join("certificate.pem");
     cluster.issue_certificate(&certificate)?;
 
-    announce("serve one HTTPS request with that key, by NGINX");
+    announce("serve one HTTPS request from NGINX, using the RSA key");
     let page = nginx::serve_once(&cluster, &folder, &certificate)?;
     eprint!("{page}");
 
@@ -70,18 +70,18 @@ pub(crate) fn run(home: Option<&Path>) -> Result<(), TaskError> {
 
 /// Finds or unpacks all programs, so that none turns out to be missing after the build.
 fn find_tools() -> Result<Bridge, TaskError> {
-    announce("find OpenSSL, NGINX, and OpenSSL's engine or provider for PKCS#11");
+    announce("find OpenSSL, NGINX, and OpenSSL's PKCS#11 engine or provider");
     let programs = system::install(&["nginx", "openssl"]);
     let bridge = match (programs, Bridge::find()) {
         (Err(one), Err(other)) => return Err(TaskError::new(format!("{other}\n{one}"))),
         (programs, bridge) => programs.and(bridge)?,
     };
     let (Bridge::Engine(library) | Bridge::Provider(library)) = &bridge;
-    eprintln!("OpenSSL loads the module through {}", library.display());
+    eprintln!("OpenSSL loads Strongroom's PKCS#11 module through {}", library.display());
 
     // With it, `cargo xtask test` can use this build.
     if system::install(&[system::PROTOC]).is_err() {
-        eprintln!("There is no protoc, so this build can't use etcd. The quickstart doesn't need that.");
+        eprintln!("protoc is missing, so this build won't support etcd. The quickstart doesn't need etcd.");
     }
     Ok(bridge)
 }
@@ -90,8 +90,8 @@ fn say_how_long() {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let minutes = BUILD_CPU_MINUTES.div_ceil(cores).max(MIN_BUILD_MINUTES);
     eprintln!(
-        "\nThe first build takes about {minutes} minutes with this machine's cores and Rust from rustup.\n\
-         Other builds of Rust can take twice as long. The rest takes seconds."
+        "\nThe first build takes about {minutes} minutes on this machine, if Rust was installed with rustup.\n\
+         Other Rust toolchains can take twice as long. The remaining steps take a few seconds."
     );
 }
 
@@ -117,7 +117,7 @@ impl Cluster {
             value
                 .as_str()
                 .map(str::to_string)
-                .ok_or_else(|| TaskError::new(format!("`strongroom up` told no {what}")))
+                .ok_or_else(|| TaskError::new(format!("the output of `strongroom up` contains no {what}")))
         };
 
         let pin = text(&data["crypto_users"][0]["pin"], "PIN of a crypto user")?;
@@ -160,7 +160,7 @@ impl Cluster {
     fn make_key(&self, label: &str, kind: &str, id: &str) -> Result<(), TaskError> {
         let filter = format!("--filter attr.label={label} attr.class=private-key");
         if output(&mut self.key_command(&format!("list {filter}")))?.contains(label) {
-            eprintln!("{label} is there already");
+            eprintln!("{label} already exists");
         } else {
             output(&mut self.key_command(&format!(
                 "generate-asymmetric-pair {kind} --public-label {label} --public-attributes id=0x{id} verify=true \
@@ -211,21 +211,29 @@ impl Cluster {
             .join(" ");
         eprintln!(
             "
-The cluster keeps running. In this shell:
+The cluster is still running. To use it from this shell, run:
 
   export STRONGROOM_HOME={home}
   export PKCS11_MODULE_PATH={module}
 
-Then, for example:
+Then list its keys, sign a message, read the NGINX configuration, or check the cluster's status:
 
   {strongroom} key list --human --home {home}
   echo hello | OPENSSL_CONF={openssl_conf} {sign} | base64
-  less {configuration}    # how NGINX was set up
+  less {configuration}
   {strongroom} status --human --home {home}
+
+To stop the cluster:
+
   {strongroom} down --home {home}
 
-docs/start/tutorial.md tests a real application. docs/start/team.md goes on with a quorum, Java and a backup.
-This build optimizes only the cryptography and the path of a call. `cargo xtask install` makes a faster one.",
+This is a development build, which is only partly optimized. To install a faster build, run `cargo xtask install`.
+
+What to read next:
+
+  docs/start/testing.md    test your own application (start here)
+  docs/start/tutorial.md   test an example application, step by step
+  docs/start/team.md       set up a cluster for a team, with quorum approval, Java and a backup",
             module = quoted(&self.module),
             openssl_conf = quoted(&self.openssl_conf),
             configuration = quoted(folder.join("nginx.conf")),

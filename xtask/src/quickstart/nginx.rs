@@ -52,7 +52,7 @@ fn fetch(port: u16, certificate: &Path) -> Result<String, TaskError> {
 
     match response.split_once("\r\n\r\n") {
         Some((head, page)) if head.starts_with("HTTP/1.1 200 ") => Ok(page.to_owned()),
-        _ => Err(TaskError::new(format!("NGINX answered {response:?}"))),
+        _ => Err(TaskError::new(format!("NGINX sent an unexpected response: {response:?}"))),
     }
 }
 
@@ -69,7 +69,7 @@ impl Nginx {
             .stderr(log)
             .spawn()
             .map(Self)
-            .map_err(|error| TaskError::new(format!("NGINX can't be started: {error}")))
+            .map_err(|error| TaskError::new(format!("cannot start NGINX: {error}")))
     }
 
     fn wait_until_it_listens(&mut self, port: u16, errors: &Path) -> Result<(), TaskError> {
@@ -77,7 +77,7 @@ impl Nginx {
         while TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() {
             let ended = self.0.try_wait().ok().flatten();
             if ended.is_some() || Instant::now() > deadline {
-                return Err(self.blame(&TaskError::new("NGINX doesn't listen"), errors));
+                return Err(self.blame(&TaskError::new("NGINX didn't start listening"), errors));
             }
             thread::sleep(Duration::from_millis(20));
         }
@@ -107,7 +107,7 @@ fn configure(cluster: &Cluster, folder: &Path, certificate: &Path, port: u16) ->
     };
     // Started by root, the workers run as another user, who has to get to the sockets in the home.
     let user = if rustix::process::geteuid().is_root() && !others_can_reach(&cluster.home) {
-        "# The home is below a folder that only root may enter.\nuser root;"
+        "# The data directory is inside a directory that only root can enter.\nuser root;"
     } else {
         ""
     };
@@ -118,7 +118,7 @@ daemon off;
 worker_processes 2;
 pid \"{folder_text}/nginx.pid\";
 error_log stderr;
-# NGINX clears the environment; these two are what OpenSSL and the module need.
+# NGINX clears the environment; OpenSSL and the module need these two variables.
 env OPENSSL_CONF;
 env STRONGROOM_CONFIG;
 

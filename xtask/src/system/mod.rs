@@ -54,8 +54,8 @@ pub(crate) fn install(wanted: &[&str]) -> Result<(), TaskError> {
     let unpacked = TaskError::all(to_unpack.into_iter().map(|package| unpack(package).map(drop)));
     let unpacked = unpacked.map_err(|error| {
         TaskError::new(format!(
-            "{error}\nIf a download failed, run this task again. It only unpacks servers; the package manager \
-             would also start them."
+            "{error}\nIf a download failed, run this task again. The task only unpacks server packages, \
+             because installing them with the package manager would also start the servers."
         ))
     });
 
@@ -73,9 +73,12 @@ pub(crate) fn lacks(packages: &[&str]) -> TaskError {
         format!("Run:\n  sudo apt-get install --no-install-recommends {names}")
     } else if has("dnf") {
         let in_fedora: Vec<_> = packages.iter().map(|package| catalog::in_fedora(package)).collect();
-        format!("Run this, in which some names may be Debian's:\n  sudo dnf install {}", in_fedora.join(" "))
+        format!(
+            "Run this command (some package names may be Debian's, and differ on this system):\n  sudo dnf install {}",
+            in_fedora.join(" ")
+        )
     } else {
-        "These are Debian's names: install the same programs with this system's package manager.".to_owned()
+        "These are Debian's package names. Install the same programs with your package manager.".to_owned()
     };
     TaskError::new(format!("\nMissing: {names}. {advice}"))
 }
@@ -92,7 +95,7 @@ pub(crate) fn check_namespaces() -> Result<(), TaskError> {
 
     let setting = |name: &str| fs::read_to_string(format!("/proc/sys/{}", name.replace('.', "/"))).ok();
     Err(TaskError::new(format!(
-        "\nMissing: the permission to create namespaces, which some tests need. {}",
+        "\nMissing: permission to create namespaces, which some tests need. {}",
         advice_on_namespaces(setting)
     )))
 }
@@ -103,7 +106,7 @@ pub(crate) fn as_root(program: &str) -> Result<Command, TaskError> {
     if !is_root()? {
         if output(Command::new("sudo").args(["-n", "true"])).is_err() {
             return Err(TaskError::new(format!(
-                "\n{program} needs root: run `sudo -v` first, then this again in the same terminal"
+                "\n{program} needs root: run `sudo -v`, and then run this task again in the same terminal"
             )));
         }
         command.args(["sudo", "-n"]);
@@ -163,7 +166,7 @@ fn advice_on_namespaces(setting: impl Fn(&str) -> Option<String>) -> String {
             return format!("To grant it until the next boot, run:\n  sudo sysctl {name}={allows}");
         }
     }
-    "A container gets it with:\n  docker run --privileged".to_owned()
+    "To grant it to a container, start the container with:\n  docker run --privileged".to_owned()
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ pub(crate) fn install() -> Result<(), TaskError> {
     if rust_target::add(TRIPLE).is_ok() && rust_target::is_installed(TRIPLE)? {
         return Ok(());
     }
-    eprintln!("rustup can't add {TRIPLE}, so its standard library is compiled.");
+    eprintln!("rustup can't add {TRIPLE}, so that target's standard library will be compiled from source.");
     fill_once(&sysroot(), &compiler, |sysroot| build_standard_library(sysroot, &compiler))
 }
 

@@ -45,6 +45,7 @@ transcripts! {
     deletion
     files
     key_import
+    key_pairs
     key_quorum
     keys
     login

@@ -25,6 +25,7 @@ Examples:
   strongroom key wrap aes-zero-pad --payload-filter attr.label=payments --wrapping-filter attr.label=kek --path out.bin
   strongroom key generate-file --encoding pem --path web.pem --filter attr.label=web attr.class=public-key
   strongroom key delete --filter key-reference=0x000000000000002a
+  strongroom key delete --pair --filter attr.label=web
   STRONGROOM_PIN=bob:1234-secret strongroom key list
 
 New keys have the same defaults as in cloudhsm-cli: they are extractable, and AES keys and generic secrets
@@ -59,8 +60,14 @@ pub(crate) enum KeyCommand {
         #[arg(long, value_name = "TOKEN")]
         starting_token: Option<String>,
     },
-    /// Delete one key
-    Delete(OneKey),
+    /// Delete a key or a key pair
+    Delete {
+        #[command(flatten)]
+        key: OneKey,
+        /// Delete a private key together with its public key and its certificates
+        #[arg(long)]
+        pair: bool,
+    },
     /// Create a key pair
     #[command(subcommand)]
     GenerateAsymmetricPair(PairCommand),
@@ -91,6 +98,9 @@ pub(crate) enum KeyCommand {
         /// New value
         #[arg(long, value_name = "VALUE")]
         value: String,
+        /// Change the label or the ID of a private key together with its public key and its certificates
+        #[arg(long)]
+        pair: bool,
         #[command(flatten)]
         approval: ApprovalOption,
     },
@@ -108,8 +118,8 @@ pub(crate) enum KeyCommand {
     ///
     /// To copy the key, pass --source-cluster-id and --destination-cluster-id. The clusters must be clones:
     /// one was restored from a backup of the other, or both from the same backup. The copy has the same
-    /// attributes, owner, shares and quorum values, but a new key reference. The key's users must exist in
-    /// the destination.
+    /// attributes, owner, shares and quorum values, but a new key reference. The key's owner must exist in
+    /// the destination. Shares with users who don't exist there are omitted.
     ///
     /// The key's owner or an officer can copy the key. The command logs in to both clusters. To use a
     /// different login for the destination, set DESTINATION_STRONGROOM_ROLE and DESTINATION_STRONGROOM_PIN

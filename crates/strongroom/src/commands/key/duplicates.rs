@@ -113,7 +113,7 @@ fn public_keys_with_same_label_or_id(
 }
 
 /// Returns the owner of a key, or `None` if the key has no owner or belongs to the logged-in user.
-fn foreign_owner(session: &Session, key: &ObjectInfo) -> Result<Option<UserName>, CliError> {
+pub(super) fn foreign_owner(session: &Session, key: &ObjectInfo) -> Result<Option<UserName>, CliError> {
     let user = session.require_login()?.user;
     Ok(session.ownership(key.handle)?.owner.filter(|owner| *owner != user))
 }

@@ -13,6 +13,7 @@ mod import_pem;
 mod list;
 mod replicate;
 mod search;
+mod selection;
 mod set_attribute;
 mod template;
 mod unwrap;
@@ -27,6 +28,7 @@ use strongroom_wire::Request;
 use self::describe::Creation;
 pub(crate) use self::describe::display_name;
 pub(crate) use self::search::{find, find_half, find_one};
+use self::selection::Selection;
 use crate::args::{Import, KeyCommand, OneKey, Share};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
@@ -54,7 +56,7 @@ pub(crate) fn run(
             };
             list::run(sessions, access, filter, *verbose, &paging, printer.is_text())
         }
-        KeyCommand::Delete(key) => delete(sessions, key),
+        KeyCommand::Delete { key, pair } => delete(sessions, key, *pair),
         KeyCommand::GenerateAsymmetricPair(command) => generate::run_pair(sessions, command),
         KeyCommand::GenerateSymmetric(command) => generate::run_symmetric(sessions, command),
         KeyCommand::GenerateFile { key, encoding, path } => {
@@ -64,8 +66,8 @@ pub(crate) fn run(
         KeyCommand::Import(Import::Pem { new_key, path, key_type_class, wrapping_filter }) => {
             import_pem::run(sessions, new_key, path, *key_type_class, wrapping_filter)
         }
-        KeyCommand::SetAttribute { key, name, value, approval } => {
-            set_attribute::run(sessions, key, name, value, approval)
+        KeyCommand::SetAttribute { key, name, value, pair, approval } => {
+            set_attribute::run(sessions, key, name, value, *pair, approval)
         }
         KeyCommand::Share(arguments) => change_sharing(sessions, arguments, Sharing::Share),
         KeyCommand::Unshare(arguments) => change_sharing(sessions, arguments, Sharing::Unshare),
@@ -75,16 +77,21 @@ pub(crate) fn run(
     }
 }
 
-fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Result<Output, CliError> {
+/// Deletes the key that matches the filter, or with `is_pair` its whole key pair.
+fn delete(
+    sessions: &SessionManager,
+    OneKey { access, filter }: &OneKey,
+    is_pair: bool,
+) -> Result<Output, CliError> {
     let filter = Filter::parse(filter)?;
     let session = sessions.login(access, Role::CryptoUser)?;
-    let handle = find_one(&session, &filter, "so none was deleted")?.handle;
+    let keys = Selection::find(&session, &filter, is_pair, "so none was deleted")?;
 
-    // The name for the message is read first, because the label is gone once the key is destroyed.
-    let name = display_name(&session, handle);
-    session.call_for_object(handle, &Request::Destroy { handle })?.into_done()?;
+    keys.change_each(|&ObjectInfo { handle, .. }| {
+        Ok(session.call_for_object(handle, &Request::Destroy { handle })?.into_done()?)
+    })?;
 
-    let text = paragraph(format!("Deleted the key {name} {}.", session.describe_login()));
+    let text = paragraph(format!("Deleted {} {}.", keys.names(), session.describe_login()));
     Ok(text.with_json(json!({"message": "Key deleted successfully"})))
 }
 

@@ -119,7 +119,7 @@ fn describe_result(settings: &Settings, target: &Target, document: &Document, co
     for cluster in &config.clusters {
         let nodes = cluster.nodes.iter().map(|node| ("node", node.to_string()));
         let ca = cluster.tls.as_ref().map(|tls| ("CA", tls.files().ca.display().to_string()));
-        text = text.blank_line().paragraph(format!("Cluster {}", cluster.name)).fields(nodes.chain(ca));
+        text = text.blank_line().paragraph(format!("Cluster \"{}\":", cluster.name)).fields(nodes.chain(ca));
     }
 
     if settings.addresses.len() == 1 {

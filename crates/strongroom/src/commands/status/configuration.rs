@@ -3,7 +3,7 @@
 use std::path::absolute;
 
 use serde_json::{Value, json};
-use strongroom_client::{Choice, Config};
+use strongroom_client::{Choice, Config, Endpoint};
 use strongroom_daemon_control::Status;
 use strongroom_daemon_home::Home;
 
@@ -50,6 +50,17 @@ impl Configuration {
         }
 
         Self { commands, applications, warnings }
+    }
+
+    /// Returns whether commands use a cluster that they can reach only over the network.
+    pub(super) fn has_remote_cluster(&self) -> bool {
+        let Some(Ok(config)) = self.commands.as_ref().map(|choice| Config::from_file(&choice.path)) else {
+            return false;
+        };
+        config
+            .clusters
+            .first()
+            .is_some_and(|cluster| cluster.nodes.iter().all(|node| matches!(node, Endpoint::Tcp { .. })))
     }
 
     /// Appends a section with the paths of both files. The warnings aren't included.

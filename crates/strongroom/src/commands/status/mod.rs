@@ -68,9 +68,15 @@ fn describe_stopped(arguments: &args::Status, home: &Home) -> Result<Output, Cli
     }
 
     let configuration = Configuration::find(&arguments.home, home, None);
-    let text = Text::new()
+    let mut text = Text::new()
         .warning(format!("No daemon is running in {}. Start one with:", path.display()))
         .copyable(format!("  {}", CommandTarget::of_home(path).command("up")));
+    if configuration.has_remote_cluster() {
+        // `--home` with the default directory would replace the configuration that the search has found.
+        let target = CommandTarget { home: arguments.home.home.clone(), ..CommandTarget::default() };
+        text = text.paragraph("Your configuration lists a cluster on the network, which needs no local daemon. Check it with:")
+            .copyable(format!("  {}", target.command("cluster hsm-info")));
+    }
     let text = configuration.add_to_text(text::add_warnings(text, &configuration.warnings));
 
     let data = json!({ "running": false, "home": path.to_string_lossy() });

@@ -42,7 +42,8 @@ pub(super) fn describe(
     }
 
     text.blank_line().paragraph(format!("Daemon {}, process {}", status.version, status.pid)).fields([
-        ("data directory", status.home.display().to_string()),
+        // The backup guide of released versions has scripts read the line with this label.
+        ("home", status.home.display().to_string()),
         ("AWS API", super::aws_endpoint(status).as_str().unwrap_or_default().to_owned()),
         ("CA for AWS", super::aws_ca_bundle(status).unwrap_or_default().display().to_string()),
         ("store", status.etcd.clone().unwrap_or_default()),

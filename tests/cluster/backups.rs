@@ -167,7 +167,7 @@ fn modified_or_foreign_backup_is_refused() {
     let other = Cluster::builder().nodes(1).start();
     fs::write(&file, &image).unwrap();
     let why = error_message(&mut restore_by(&other));
-    assert!(why.contains("--keys FOLDER"), "{why}");
+    assert!(why.contains("--keys DIR"), "{why}");
     let why = error_message(&mut cluster.strongroom(&["backup", "verify", "--file", "nothing-is-here"]));
     assert!(why.contains("can't be read"), "{why}");
     for cluster in [&cluster, &other] {

@@ -25,7 +25,7 @@ VALUES = {
     "LEVEL": "none",
     "SHELL": "bash",
     "FILE": "file",
-    "FOLDER": "folder",
+    "DIR": "folder",
 }
 VALUES |= {"FILTER": "attr.label=a", "CURVE": "secp256r1", "BITS": "2048", "E": "65537", "N": "32"}
 # The arguments that the list doesn't mark as required, and further uses. BACKUP is the ID of one.

@@ -255,7 +255,7 @@ class History:
                     self.case.assertIn(key, str(causes))
                     self.uses[key][1]()
                     self.parts[records].remove(key)
-        elif "--file FILE --keys FOLDER --name pay" in lines[0]:
+        elif "--file FILE --keys DIR --name pay" in lines[0]:
             self.case.assertNotIn("pay", self.newest)
             self.home.run("cluster delete --cluster pay --yes")
             del self.serials["pay"]

@@ -85,7 +85,7 @@ class RootKeys(Case):
         home.up(f"--crypto-user {PIN}")
         home.create_key("kept")
         home.create_kms_key()
-        self.assertIn("--keys FOLDER", home.refusal("root-keys rotate"))
+        self.assertIn("--keys DIR", home.refusal("root-keys rotate"))
         backup = home.run("root-keys rotate --keys next")["backup"]
         home.run(f"backup copy --id {backup} --to image")
         home.run("audit verify")

@@ -109,7 +109,7 @@ class Machines(EtcdCase):
             self.assertIn("another machine has rotated", second.refusal(line))
         second.create_key("served")
         [line] = advised(second.causes()["This machine's root keys are outdated"])
-        second.run(line.replace("FOLDER", "keys"))
+        second.run(line.replace("DIR", "keys"))
         second.run(f"backup verify --id {missed}")
         second.run(f"backup verify --id {second.run('backup create')['id']} --keys keys")
 

@@ -173,6 +173,6 @@ pub(crate) struct BackupSelector {
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
     /// Directory with the backup's root.key and maker.key [default: the data directory]
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "DIR")]
     pub(crate) keys: Option<PathBuf>,
 }

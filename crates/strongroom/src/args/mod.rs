@@ -266,7 +266,7 @@ pub(crate) enum Command {
     /// Write a man page for each command
     Manuals {
         /// Directory to write the pages to; it must exist
-        #[arg(value_name = "FOLDER")]
+        #[arg(value_name = "DIR")]
         folder: PathBuf,
     },
     /// List, add and remove a cluster's nodes

@@ -23,7 +23,7 @@ pub(crate) enum RootKeysCommand {
         #[command(flatten)]
         home: HomeOption,
         /// Directory with the new root.key and maker.key [default: random keys]
-        #[arg(long, value_name = "FOLDER")]
+        #[arg(long, value_name = "DIR")]
         keys: Option<PathBuf>,
         /// Rotate even though another machine has rotated to keys that are now lost
         #[arg(long)]
@@ -32,7 +32,7 @@ pub(crate) enum RootKeysCommand {
     /// Write a random root.key and maker.key to a directory
     Generate {
         /// Directory to write to; the two files must not exist yet
-        #[arg(long, value_name = "FOLDER")]
+        #[arg(long, value_name = "DIR")]
         to: PathBuf,
     },
 }

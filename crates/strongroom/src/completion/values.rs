@@ -51,7 +51,7 @@ fn candidates_by_value_name(state: &ParseState<'_>, option: &Arg, partial: &str)
     let value_name = option.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str());
     match value_name {
         "FILTER" => key_filters(state, partial),
-        "DIR" | "FOLDER" => Candidates::Folders,
+        "DIR" => Candidates::Folders,
         "COMMAND" | "CMD" => Candidates::Programs,
         "FILES" => Candidates::Files,
         _ if option.get_value_hint() == ValueHint::AnyPath => Candidates::Files,

@@ -46,7 +46,7 @@ fn a_retry_loop_meets_the_rate_limit() {
 #[test]
 fn the_reply_to_a_key_generation_is_lost() {
     let cluster = Cluster::start();
-    load_example(&cluster, "The reply to a key generation is lost");
+    load_example(&cluster, "The response to a key generation is lost");
     assert_eq!(play(&cluster, &["generate"]), "DeviceError 2");
     assert_eq!(play(&cluster, &["generate"]), "ok 4");
 }
@@ -71,7 +71,7 @@ fn there_are_no_sessions_left() {
 #[test]
 fn a_login_locks() {
     let cluster = Cluster::start();
-    load_example(&cluster, "A login locks");
+    load_example(&cluster, "A user is locked out");
     assert_eq!(play(&cluster, &["log_in"]), "PinIncorrect PinIncorrect PinLocked PinLocked");
     cluster.clear_plan();
     assert_eq!(play(&cluster, &["log_in"]), "ok ok ok ok");

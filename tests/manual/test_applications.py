@@ -19,6 +19,13 @@ class FirstKey(Reader):
         self.through("--list-objects", "Private Key Object", "label: +web")
         self.through("openssl dgst", "Verified OK")
 
+        objects = "pkcs11-tool --module $MODULE --login --pin app:1234-secret --list-objects"
+        self.before("cluster delete")
+        self.type(objects, "label: +web")
+        self.through("strongroom up")
+        self.assertNotIn("web", self.type(objects))
+        self.type("strongroom down")
+
 
 class Clients(Reader):
     page = "docs/guides/clients.md"
@@ -107,6 +114,13 @@ class Testing(Reader):
         self.placeholders = {"pytest": suite}
         self.type(f"PATH={os.path.dirname(sys.executable)}:$PATH")
         self.through("pytest", "standard")
+
+        [script] = self.blocks("text")
+        seed, plan = self.blocks("toml")
+        for name, content in {"sign.sh": script, "hsm.toml": seed, "plan.toml": plan}.items():
+            self.save(name, content)
+        self.assertNotIn("never fired", self.through("--faults", ok=False))
+        self.through("fault node stop")
         self.through("create_key", "arn:aws:kms:us-east-1:123456789012:key/")
 
 

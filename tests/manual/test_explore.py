@@ -17,7 +17,6 @@ class Explore(Reader):
         self.type(f"cp -r {pages.ROOT}/kits/explore . && cd explore")
         self.type(f"alias cc='cc -Wall -Wextra {' '.join(WERROR)}'")
         findings = [r"\s+".join(map(re.escape, line.split())) for line in self.blocks("text")[0].splitlines()]
-        self.assertIn(dict(pages.blocks("README.md"))["text"], self.blocks("text")[0])
         self.assertNotRegex(self.through("explore --setup", *findings, ok=False), "(?m)^F4")
         self.type("test $? = 2 && test -s explore.out/report.html")
         self.save("known.toml", self.blocks("toml")[0])

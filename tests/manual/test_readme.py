@@ -1,4 +1,4 @@
-"""The README's examples. `test_explore.py` checks its finding."""
+"""The README's examples."""
 
 from reader import Reader, main
 
@@ -8,6 +8,8 @@ class Readme(Reader):
 
     def follow(self):
         self.check_out()
+        [seed] = self.blocks("toml")
+        self.save("hsm.toml", seed)
         [keys] = self.blocks("python")
         self.save("test_keys.py", keys)
         self.through("pytest -q", "assert 2 == 1", "1 failed", ok=False)
@@ -17,9 +19,10 @@ class Readme(Reader):
         # The test passes once the application looks for the key instead of retrying.
         self.save("test_corrected.py", keys.replace("continue", 'return session.get_key(label="orders")'))
         self.type("pytest -q test_corrected.py", "1 passed")
-        up = self.through("strongroom up", r"module +\S+/target/env/lib/", r"PIN +app:\w+")
+        up = self.type("strongroom up", r"module +\S+/target/env/lib/", r"PIN +app:\w+")
         for line in up.split("Try it:")[1].strip().splitlines():
             self.type(line)
+        self.type("strongroom down")
 
 
 if __name__ == "__main__":

@@ -31,7 +31,7 @@ class Server(Recipe):
     def follow(self):
         self.start_default_cluster()
         self.enter_debian_13()
-        self.type_sections("PKCS#11 clients", "OpenSSL", "pkcs11-provider")
+        self.type_sections("Connecting PKCS#11 clients", "OpenSSL", "pkcs11-provider")
         self.type("chmod o+x . && echo served > page")
         self.save("fault.toml", FAULT)
         requests = self.requests_of_default_cluster()
@@ -153,7 +153,7 @@ class HaProxy(Server):
 class Bind(Recipe):
     def follow(self):
         self.enter_debian_13()
-        self.type_sections("PKCS#11 clients", "OpenSSL", "pkcs11-provider")
+        self.type_sections("Connecting PKCS#11 clients", "OpenSSL", "pkcs11-provider")
         self.sign_zone()
 
     def sign_zone(self):

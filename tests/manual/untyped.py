@@ -21,10 +21,6 @@ PLAYED = {
         "tests/cloudhsm/test_installation.py",
         "test_off_undoes_on_and_both_leave_the_files_of_aws",
     ),
-    ("README.md", "sudo strongroom softhsm"): (
-        "tests/softhsm/test_root.py",
-        "test_on_survives_the_package_and_off_restores_it",
-    ),
     ("docs/guides/go.md", ""): ("tests/kits/test_go.py", "test_new_module_passes_with_the_commands_of_the_guide"),
     ("docs/guides/junit.md", ""): (
         "tests/kits/test_maven.py",

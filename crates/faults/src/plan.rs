@@ -87,7 +87,7 @@ pub struct Conditions {
     pub nth: Vec<u64>,
     /// The interval N, if the fault hits only every Nth matching call.
     pub every: Option<u64>,
-    /// The probability that the fault hits a matching call, from 0 to 1.
+    /// The probability that the fault hits a matching call, greater than 0 and at most 1.
     pub probability: Option<f64>,
     /// The maximum number of times that the fault fires.
     pub times: Option<u64>,

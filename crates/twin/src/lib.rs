@@ -5,7 +5,7 @@
 //! application's calls, and responds as the device did. The probe and the twin share the types of this crate,
 //! so they agree on how a question is spelled.
 //!
-//! `docs/reference/twin-files.md` describes the file format.
+//! `docs/reference/twins.md` describes the file format.
 
 #![forbid(unsafe_code)]
 

@@ -43,7 +43,7 @@ pub enum Question {
 }
 
 named! {
-    /// A question that consists of a single keyword. `docs/reference/twin-files.md` explains each.
+    /// A question that consists of a single keyword. `docs/reference/twins.md` explains each.
     ///
     /// The keywords of one subject must stay adjacent, because `Subject::supports_question` tests them by
     /// range.

@@ -16,11 +16,11 @@ use crate::args;
 const PAGES: [(&str, &str); 22] = [
     ("audit", "reference/audit-log.md"),
     ("backup", "guides/backups.md"),
-    ("clock", "reference/problems.md#a-jump-of-the-clock"),
+    ("clock", "reference/problems.md#clock-jumps"),
     ("root-keys", "guides/root-keys.md"),
     ("cloudhsm", "guides/cloudhsm-scripts.md"),
     ("cluster", "guides/cluster-certificates.md"),
-    ("configure", "guides/network.md#strongroom-configure"),
+    ("configure", "guides/network.md#editing-the-configuration-with-strongroom-configure"),
     ("console", "guides/console.md"),
     ("explore", "guides/explore.md"),
     ("fault", "guides/faults.md"),
@@ -34,7 +34,7 @@ const PAGES: [(&str, &str); 22] = [
     ("run", "start/testing.md"),
     ("softhsm", "guides/softhsm.md"),
     ("store", "guides/several-machines.md"),
-    ("trace", "guides/faults.md#recording-calls"),
+    ("trace", "guides/faults.md#tracing-calls"),
     ("user", "guides/users-and-quorum.md"),
 ];
 

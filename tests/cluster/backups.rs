@@ -160,9 +160,9 @@ fn modified_or_foreign_backup_is_refused() {
         let mut touched = image.clone();
         touched[at] ^= 0x10;
         let why = restore(&touched);
-        assert!(why.starts_with("the backup is refused: "), "{at}: {why}");
+        assert!(why.starts_with("the backup can't be used: "), "{at}: {why}");
         let why = restore(&image[..at]);
-        assert!(why.starts_with("the backup is refused: "), "{at}: {why}");
+        assert!(why.starts_with("the backup can't be used: "), "{at}: {why}");
     }
     let other = Cluster::builder().nodes(1).start();
     fs::write(&file, &image).unwrap();

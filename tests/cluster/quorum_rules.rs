@@ -12,8 +12,7 @@ use strongroom_tests::conversation::{Approver, Conversation, edit};
 
 const MISSING: &str = "Quorum approval is required for this operation";
 const INVALID: &str = "Invalid username-signature pair for quorum authorization";
-const ENDED: &str =
-    "the quorum token was used already, or a deletion, a logout, a new password or a restart ended it";
+const ENDED: &str = "the quorum token was already used, or was invalidated by a deletion, a logout, a password change or a restart";
 
 /// A cluster whose officers are registered: `admin` and as many others, `o1` and so on.
 struct World {
@@ -104,7 +103,7 @@ fn values_are_one_to_eight_and_any_officer_sets_them() {
         let told = [
             "invalid value",
             "has no quorum value, because each key has its own",
-            "name user, quorum or cluster",
+            "specify user, quorum or cluster",
         ];
         assert!(told.iter().any(|sentence| refused.contains(sentence)), "{refused}");
     }

@@ -22,8 +22,8 @@ const DASHBOARD: &str = "packaging/monitoring/dashboard.json";
 
 /// The alerts that the troubles cause, each with a part of its summary.
 const TROUBLES: [(&str, &str); 16] = [
-    ("StrongroomDaemonTrouble", "is in trouble"),
-    ("StrongroomDaemonTrouble", "is in trouble"),
+    ("StrongroomDaemonTrouble", "has a problem"),
+    ("StrongroomDaemonTrouble", "has a problem"),
     ("StrongroomClusterDown", "No node of cluster stopped is up"),
     ("StrongroomClusterDown", "No node of cluster lost is up"),
     ("StrongroomNodeDown", "Node 1 of cluster default is stopped"),

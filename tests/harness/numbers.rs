@@ -151,7 +151,7 @@ fn the_daemon_lists_private_objects_without_a_login_while_a_node_runs() {
     assert!(objects.iter().any(|object| object.class == ObjectClass::PrivateKey));
     cluster.load_plan("[[fault]]\nstop = [0, 1]");
     let refused = list().expect_err("no node runs").to_string();
-    assert!(refused.contains("none of its nodes runs"), "{refused}");
+    assert!(refused.contains("none of its nodes is running"), "{refused}");
     cluster.clear_plan();
     assert_eq!(list().unwrap(), objects);
 }

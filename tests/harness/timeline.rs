@@ -104,11 +104,15 @@ fn a_console_that_starts_late_knows_the_troubles_and_their_causes() {
     let troubles = &clusters[0]["troubles"];
     let expected = json!([
         ["Node 1 is stopped", { "node": 1 }],
-        ["Node 0 delays answers by 5 ms", { "node": 0 }],
+        ["Node 0 delays responses by 5 ms", { "node": 0 }],
         ["1 call failed with CKR_0x80000001", { "result": "CKR_0x80000001" }],
     ]);
     assert_eq!(columns(troubles, &["text", "about"]), expected);
-    assert!(troubles[0]["cause"].as_str().is_some_and(|cause| cause.starts_with("Line 5 of the fault plan")));
+    assert!(
+        troubles[0]["cause"]
+            .as_str()
+            .is_some_and(|cause| cause.starts_with("Caused by line 5 of the fault plan"))
+    );
     assert!(troubles[2]["cause"].as_str().is_some_and(|cause| cause.contains("line 1 of the fault plan")));
     let since = |at: usize| troubles[at]["since"].as_f64().expect("a time");
     assert!(since(0) < since(1), "{troubles}");
@@ -131,7 +135,7 @@ fn a_console_that_starts_late_knows_the_troubles_and_their_causes() {
         "fault: The fault in line 1 of the plan fired",
         "plan: The fault plan was cleared",
         "recovery: Node 1 started",
-        "backup: The daemon made backup-",
+        "backup: The daemon created backup-",
     ] {
         assert!(marks.iter().any(|made| made.starts_with(mark)), "{mark} isn't in {marks:#?}");
     }

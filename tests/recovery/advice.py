@@ -172,7 +172,7 @@ class Clusters(Filled):
         home.damage("clusters/another", "clusters/aws-kms", "kms", harm="all")
         partial = home.store_elsewhere("partial", home.back_up_what_works()[0]["id"])
         home.lose()
-        self.assertIn("lacks cluster another", str(home.restore(f"backup restore {partial}")["warnings"]))
+        self.assertIn("doesn't include cluster another", str(home.restore(f"backup restore {partial}")["warnings"]))
         home.refusal("up --cluster another")
         self.assertRaises(ApiError, home.create_kms_key)
         home.restore(f"backup restore {complete}")
@@ -209,7 +209,7 @@ class Clusters(Filled):
         self.assertIn("--file FILE", self.cause("can't serve"))
         line = deleted["restore"].removeprefix("strongroom ")
         self.assertIn("add --replace", home.refusal(line))
-        self.assertIn("the present cluster another", str(home.run(f"{line} --replace")["lost"]))
+        self.assertIn("the current cluster another", str(home.run(f"{line} --replace")["lost"]))
         self.assertEqual((home.labels("another"), home.causes()), ({"early"}, {}))
         output = home.shell("strongroom cluster delete --cluster another --yes --human")
         self.assertTrue(self.follow(" ".join(output.split()))["never-expires"])
@@ -299,7 +299,7 @@ class Services(Filled):
         home.api("kms", "RotateKeyOnDemand", KeyId=key)
         home.damage("clusters/aws-kms")
         self.follow(self.cause("can't serve"))
-        cause = self.cause("lacks the newest key material")
+        cause = self.cause("is missing the newest key material")
         self.assertTrue("RotateKeyOnDemand" in cause and "delet" not in cause, cause)
 
         home.api("kms", "RotateKeyOnDemand", KeyId=key)
@@ -325,7 +325,7 @@ class Services(Filled):
         home.ciphertexts.append(home.api("kms", "Encrypt", **key, Plaintext=encode("letter"))["CiphertextBlob"])
         home.damage("clusters/aws-kms")
         self.follow(self.cause("can't serve"))
-        self.assertIn("DeleteImportedKeyMaterial", self.cause("lacks imported key material"))
+        self.assertIn("DeleteImportedKeyMaterial", self.cause("is missing imported key material"))
 
         home.api("kms", "DeleteImportedKeyMaterial", **key)
         import_material()
@@ -346,7 +346,7 @@ class Services(Filled):
         later = home.run("backup create")["id"]
         home.damage("clusters/aws-kms")
         self.assertIn(later, str(home.run(f"backup restore --id {self.backup} --name aws-kms")["lost"]))
-        store = re.search(r"move (\S+) and its .witness file away", self.cause("lacks the key material"))[1]
+        store = re.search(r"move (\S+) and its .witness file away", self.cause("is missing the key material"))[1]
         home.damage(store, harm="all")
         home.run(f"backup restore --id {later} --name aws-kms")
         home.check_ciphertexts()
@@ -403,7 +403,7 @@ class Services(Filled):
         home.check_ciphertexts()
 
         delete_hsms(home, name)
-        self.assertIn("move the key store", self.cause("lacks the key material"))
+        self.assertIn("move the key store", self.cause("is missing the key material"))
         clone = clone_cluster(home, home.backups()[-1]["id"])
         for zone in "ab":
             add_hsm(home, clone, zone)
@@ -443,7 +443,7 @@ class Files(Filled):
             shutil.rmtree(anchor.parent)
             home.up()
             home.refusal("up --cluster new")
-            home.run(line) if isinstance(line, str) else self.follow(self.cause("A CA of the home"), line)
+            home.run(line) if isinstance(line, str) else self.follow(self.cause("A CA of the data directory"), line)
             home.run("cluster renew-certificate --new-ca")
             self.assertEqual((anchor.read_text() == former, home.causes()), (line == 0, {}))
 
@@ -493,7 +493,9 @@ class Files(Filled):
         home.shell(f"rm {home.path}/keyring.* && mv {image} away")
         home.up()
         home.shell(f"mv away {image}")
-        self.assertIn("Restart the daemon", str(self.follow(self.cause("root keys that the daemon lacks"))["warnings"]))
+        self.assertIn(
+            "Restart the daemon", str(self.follow(self.cause("root keys that the daemon doesn't have"))["warnings"])
+        )
         self.assertEqual(home.run(f"backup verify --id {self.backup}")["id"], self.backup)
 
     def test_rotation_is_finished_after_a_failed_backup(self):
@@ -530,7 +532,7 @@ class Files(Filled):
         made, exit_code = home.back_up_what_works()
         self.assertEqual((made["missing"], exit_code), (["cluster another"], 3))
         self.follow(self.cause("can't serve"))
-        self.follow(self.cause("lacks cluster another"))
+        self.follow(self.cause("doesn't include cluster another"))
         self.assertEqual(home.causes(), {})
 
     def test_linked_root_keys_stay_outside(self):

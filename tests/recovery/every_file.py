@@ -292,7 +292,7 @@ class SeveralFiles(Case):
         home.run("cluster delete --cluster default --yes")
         home.run("up")
         self.restart_with("rm -r clusters && mv ../former clusters")
-        self.assertIn("another cluster of that name", home.refusal("status --check"))
+        self.assertIn("a cluster with this name, but not the cluster that", home.refusal("status --check"))
 
     def test_backup_without_its_entry_is_listed_and_advised(self):
         home = self.used

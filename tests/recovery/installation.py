@@ -105,7 +105,7 @@ class Home:
     def troubles(self):
         """Returns what `status` says is wrong, in one line."""
         text = self.execute(["strongroom", "status", "--human"], COLUMNS="2000").stdout
-        return "" if text.startswith("No trouble") else " ".join(text.split())
+        return "" if text.startswith("No problems") else " ".join(text.split())
 
     def causes(self):
         """Returns the cause of each trouble, by its text. It leaves out reports of calls that have failed."""

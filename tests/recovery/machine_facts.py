@@ -152,7 +152,7 @@ class Facts(TwoMachines):
         self.join(self.second)
 
         self.assertIn("means different clusters", str(self.create(self.second, "staging")["warnings"]))
-        self.assertIn("etcd has another", self.cause(self.first, "The name staging"))
+        self.assertIn("etcd contains a different cluster", self.cause(self.first, "The name staging"))
         self.first.run("cluster delete --cluster staging --yes")
         for home in (self.first, self.second):
             wait_until(lambda home=home: "The name staging" not in home.troubles(), home.troubles)
@@ -178,10 +178,10 @@ class Facts(TwoMachines):
         self.first.lose()
 
         self.second.run("up")
-        self.assertIn(backup, self.cause(self.second, "No running machine has the image"))
+        self.assertIn(backup, self.cause(self.second, "No running machine has the backup file"))
         third.run("up")
         self.second.run("node remove 0")
-        for line in advised(self.cause(third, "No running machine has the image")):
+        for line in advised(self.cause(third, "No running machine has the backup file")):
             third.run(line)
         self.wait_until_calm(self.second, third)
 

@@ -35,11 +35,11 @@ class Token(project.Project):
         self.sh(f"tar --no-same-owner -xzf {ARCHIVE.parents[1]}/token-changes-1/retired-pins.tar.gz")
         tokens = list(self.tokens.iterdir())
         self.assertTrue(all(opened_keys(token, "0000") for token in tokens))
-        self.assertEqual(self.sh("strongroom softhsm status --path $LIB").count("keeps PINs"), 2)
+        self.assertEqual(self.sh("strongroom softhsm status --path $LIB").count("keeps old PINs"), 2)
 
         self.check_changed_tokens()
         self.assertFalse(any(opened_keys(token, "0000") for token in tokens))
-        self.assertNotIn("keeps PINs", self.sh("strongroom softhsm status --path $LIB"))
+        self.assertNotIn("keeps old PINs", self.sh("strongroom softhsm status --path $LIB"))
         self.check_changed_tokens()
 
         # The records that are still valid have been sealed, too.

@@ -198,5 +198,5 @@ fn exports_are_checked_by_themselves() {
     complaint(&other, &["--file", path]);
     let said =
         run_any(cluster.strongroom(&["audit", "show"]).args(["--cluster", "../clusters"])).expect_failure();
-    assert!(said.stdout().contains("isn't a cluster's name"));
+    assert!(said.stdout().contains("isn't a valid cluster name"));
 }

@@ -171,7 +171,7 @@ fn the_last_node_and_one_that_is_not_there_are_not_removed() {
         let (report, ()) = under_load(&raw, keys, 4, |load| {
             load.go_on(20);
             let refused = cluster.try_remove_node(0).expect_failure();
-            assert!(refused.stdout().contains("is the last of cluster default"), "{}", refused.report());
+            assert!(refused.stdout().contains("is the last node of cluster default"), "{}", refused.report());
             let unknown = cluster.try_remove_node(7).expect_failure();
             assert!(unknown.stdout().contains("has no node 7; its nodes are 0"), "{}", unknown.report());
             load.go_on(20);

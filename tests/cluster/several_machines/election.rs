@@ -49,6 +49,6 @@ fn starting_daemon_waits_for_a_silent_member_but_not_forever() {
 
         run(&mut place.strongroom("a", &["down"]));
         place.etcd.signal(Signal::STOP);
-        refused(&mut place.strongroom("a", &["up"]), "doesn't answer");
+        refused(&mut place.strongroom("a", &["up"]), "doesn't respond");
     });
 }

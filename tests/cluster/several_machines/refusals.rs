@@ -24,7 +24,7 @@ fn an_etcd_of_others_or_without_tls_is_refused() {
     alone_with_own_network(|| {
         let place = Place::new(&[]);
         run(&mut place.up("a"));
-        refused(&mut place.up("b"), "has the clusters of another installation");
+        refused(&mut place.up("b"), "contains the clusters of another installation");
         refused(&mut place.strongroom("c", &["up", "--store", "etcd://10.1.1.1"]), "without TLS");
         refused(&mut place.strongroom("c", &["up", "--store", "http://localhost"]), "etcd://HOST:2379");
         assert!(!place.home("c").join("store.json").exists());

@@ -141,7 +141,7 @@ fn client_toml_keeps_what_isnt_said_and_has_clusters_by_name() {
     data(add("default"));
     assert!(add("default").expect_failure().stdout().contains("cluster default already exists"));
     let vague = configure(&cluster, &[&["-a", at], &config[..]].concat()).expect_failure().stdout();
-    assert!(vague.contains("name one of them with --cluster-id"), "{vague}");
+    assert!(vague.contains("select one with --cluster-id"), "{vague}");
     let unknown = configure(&cluster, &[&["-a", at, "--cluster-id", "x"], &config[..]].concat())
         .expect_failure()
         .stdout();
@@ -164,10 +164,10 @@ fn invalid_configuration_is_not_written() {
         ),
         (&["-a", "127.0.0.9", "--hsm-ca-cert", text(&ca), "--log-level", "info"], "STRONGROOM_LOG"),
         (&["--cluster-id", "c", "--endpoint", "ftp://127.0.0.1:1"], "is served over HTTP or HTTPS"),
-        (&["--cluster-id", "c", "--endpoint", "http://127.0.0.1:1"], "doesn't answer"),
+        (&["--cluster-id", "c", "--endpoint", "http://127.0.0.1:1"], "doesn't respond"),
         (&["--cluster-id", "c", "--endpoint", "http://192.0.2.1:1"], "AWS_ACCESS_KEY_ID"),
         (&["remove-cluster", "--cluster-id", "c"], "has no cluster c"),
-        (&["-a", "127.0.0.9", "--disable-validate-key-at-init"], "which costs no call"),
+        (&["-a", "127.0.0.9", "--disable-validate-key-at-init"], "needs no extra call"),
         (&["-a", "127.0.0.9", "--hsm-ca-cert", text(&ca), "--log-rotation", "daily"], "CloudHSM's own file"),
     ] {
         let said =
@@ -250,7 +250,7 @@ fn aws_tool_names_write_library_config() {
     let file = cluster.folder().join("engine/settings");
     let engine = |arguments: &[&str]| tool(&cluster, "configure-dyn", &file, &endpoint, arguments);
     let said = data(engine(&["--hsm-ca-cert", text(&cluster.ca())]));
-    assert_eq!(said["missing"], "the library needs more to use it:  configure-dyn -a ADDRESS");
+    assert_eq!(said["missing"], "the library can't use it until you run:  configure-dyn -a ADDRESS");
     data(engine(&["--cluster-id", "default", "--region", "eu-west-1"]));
     asked.join().expect("a request");
     let said = data(engine(&["--log-level", "info", "--log-type", "file", "--disable-validate-key-at-init"]));
@@ -260,7 +260,7 @@ fn aws_tool_names_write_library_config() {
     assert_eq!(read(&file)["logging"], log);
     assert_eq!([mode(&file), mode(&cluster.folder().join("engine"))], [0o644, 0o755]);
     let refused = engine(&["--hsm-ca-cert", "/none.crt"]).expect_failure().stdout();
-    assert!(refused.contains("`configure-dyn --hsm-ca-cert FILE`"), "{refused}");
+    assert!(refused.contains("run `configure-dyn` with --hsm-ca-cert"), "{refused}");
 
     // AWS's guide names no CA: it's customerCA.crt beside the file, which may come later.
     for name in ["configure-jce", "configure-ksp", "configure-openssl-provider", "configure-pkcs11"] {

@@ -48,7 +48,7 @@ fn a_cluster_with_a_customers_certificate_is_known_by_it() {
     let other = Ca::new(&cluster.folder().join("other"));
     configure(&other.path("ca.crt").display().to_string());
     let said = users(&cluster, &file).expect_failure().stdout();
-    assert!(said.contains("doesn't chain to one that is trusted"), "{said}");
+    assert!(said.contains("doesn't chain to a trusted certificate"), "{said}");
 }
 
 #[test]
@@ -88,10 +88,10 @@ fn mtls_enforcement_refuses_unregistered_clients() {
     let said = users(&cluster, cluster.config()).expect_failure().stdout();
     assert!(said.contains("without a client certificate"), "{said}");
     for (ca, name, expected) in [
-        (&other, "client", "doesn't chain to one that it trusts"),
-        (&other, "v3", "doesn't chain to one that it trusts"),
-        (&ca, "old", "isn't valid now"),
-        (&ca, "server", "the node refused"),
+        (&other, "client", "doesn't chain to a certificate that it trusts"),
+        (&other, "v3", "doesn't chain to a certificate that it trusts"),
+        (&ca, "old", "has expired or isn't valid yet"),
+        (&ca, "server", "the node rejected"),
     ] {
         let said = with(ca, name).expect_failure().stdout();
         assert!(said.contains(expected), "{name}: {said}");

@@ -47,7 +47,7 @@ fn refused(cluster: &Cluster, config: &Path, expected: &str) {
 fn a_node_of_another_ca_is_refused() {
     let (one, other) = (single(), single());
     let file = configuration(one.folder(), "other.toml", one.addresses()[0], &other.ca(), "");
-    refused(&one, &file, "doesn't chain to one that is trusted");
+    refused(&one, &file, "doesn't chain to a trusted certificate");
     // It's about that one's certificate only.
     users(&one, one.config()).expect_success();
     users(&other, other.config()).expect_success();

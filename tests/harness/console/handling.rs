@@ -25,7 +25,7 @@ fn page_asks_for_the_token_and_keeps_it_out_of_the_address() {
         browser.open(&console.page);
         browser.wait_for("document.activeElement.id === 'token'");
         browser.press(&format!("wrong{ENTER}"));
-        browser.wait_to_see(".login [role=alert]", "refused the token");
+        browser.wait_to_see(".login [role=alert]", "rejected the token");
         browser.press(&format!("{}{ENTER}", console.token));
         // The page chooses the first cluster, and says so in its address.
         console.wait_for_query("?cluster=archive");

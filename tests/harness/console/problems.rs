@@ -128,7 +128,7 @@ fn daemon_problem_is_above_the_clusters() {
         fs::remove_dir_all(cluster.home().join("audit/archive/0")).expect("the log's folder");
         console.open("?cluster=default");
         browser.wait_to_see("#daemon code", "strongroom audit verify --cluster archive");
-        browser.wait_to_see(".summary", "The daemon and 2 clusters are in trouble");
+        browser.wait_to_see(".summary", "The daemon and 2 clusters have problems");
         browser.wait_for("!document.body.innerText.includes('`')");
     });
 }

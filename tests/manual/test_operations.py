@@ -71,7 +71,7 @@ class Backups(Reader):
         self.placeholders[example] = copy(rf"restore\s+--id\s+({BACKUP_ID})", self.through("strongroom status"))
         self.through("--dry-run", r"Nothing\s+was\s+changed")
         self.type("strongroom key list", ok=False)
-        self.through("restore --id", "set_aside")
+        self.through("restore --id", r"^ *quarantine +/")
         self.type("strongroom key list", "payments")
 
 

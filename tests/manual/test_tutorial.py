@@ -24,7 +24,7 @@ class Tutorial(Reader):
         self.type("test $? = 2 && test -s explore.out/report.html")
         self.through("--replay", ok=False)
         report = self.through("strongroom explore", r"^([1-9]\d*) of \1 runs .*: no findings, \1 survived")
-        self.assertIn("CloudHSM would refuse 1 call.", report)
+        self.assertIn("CloudHSM would reject 1 call.", report)
         self.type(f"diff -r -x __pycache__ cardvault {EXAMPLE}/cardvault")
         self.through("unset")
         self.assertEqual(sorted(path.name for path in (self.folder / "target").iterdir()), ["debug", "env"])

@@ -16,8 +16,8 @@ class Twins(Reader):
         self.type("chmod +x run-tests")
         self.placeholders["libvendor.so"] = "/usr/lib/softhsm/libsofthsm2.so --quick"
         answers = [("yes/no", "yes"), ("User PIN", "1234")]
-        self.through("--output", "session objects", r"Wrote \d+ answers", "0 objects, as before", answers=answers)
-        self.through("probe compare", "Only device.toml refuses", "mechanisms:")
+        self.through("--output", "session objects", r"Wrote \d+ results", "0 objects, as before", answers=answers)
+        self.through("probe compare", "Only device.toml rejects", "mechanisms:")
         self.through("./run-tests", "Key pair generated")
         self.save("device.toml", self.blocks("toml")[0])
         self.type("strongroom run --profile device.toml ./run-tests", "CKR_KEY_SIZE_RANGE", ok=False)

@@ -117,7 +117,7 @@ class Installation(unittest.TestCase):
                 sudo configure-pkcs11 --default-retry-mode off
                 store' 2> errors || { cat errors; false; }
             grep 'cloudhsm-pkcs11.cfg sets enable_certificate_storage' errors
-            strongroom cloudhsm off | grep 'These files stay.*cloudhsm-pkcs11.cfg'
+            strongroom cloudhsm off | grep 'These files were kept.*cloudhsm-pkcs11.cfg'
         """)
 
     def test_quirks_of_run_apply_to_clusters_of_the_api(self):

@@ -33,7 +33,10 @@ fn stale_saved_password_is_dropped_without_lockout() {
     let up = |words: &[&str]| printed(cluster.strongroom(&["up"]).args(words));
     assert_eq!(up(&[])["crypto_users"], Value::Array(Vec::new()));
     let sentence = up(&["--crypto-user", "app:first-secret"]);
-    assert!(sentence.as_str().is_some_and(|said| said.contains("app has another password")), "{sentence}");
+    assert!(
+        sentence.as_str().is_some_and(|said| said.contains("app has a different password")),
+        "{sentence}"
+    );
     assert_eq!(up(&["--crypto-user", "app:second-secret"])["crypto_users"][0]["pin"], "app:second-secret");
     assert!(printed(&mut cluster.strongroom(&["key", "list"]))["matched_keys"].is_array());
 

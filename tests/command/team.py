@@ -90,7 +90,7 @@ class Officers(Case):
         for options, reason in [
             ("--quorum 3", "quorum value for user is 2, not 3"),
             ("--officer otto", "has no admin otto"),
-            ("--officer peter:wrong-secret", "another password"),
+            ("--officer peter:wrong-secret", "peter has a different password"),
             ("--cluster new --quorum 2", "add --officer NAME"),
             ("--cluster new --officer olga --quorum 0", "1 to 8"),
             ("--cluster new --officer app", "more than one user app"),
@@ -116,7 +116,7 @@ class Officers(Case):
         # As logins, these attempts with peter's first password would lock him out.
         for _ in range(6):
             [warning] = self.strongroom(line)["data"]["warnings"]
-            self.assertIn("peter has another password", warning)
+            self.assertIn("password for the officer peter is wrong", warning)
         self.assertNotIn("peter", str(json.loads(file.read_text())["team"]))
         request = "strongroom quorum request r.json --cluster team"
         self.shell(request, STRONGROOM_PIN="peter:own-secret", STRONGROOM_ROLE="admin")

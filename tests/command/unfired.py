@@ -60,7 +60,7 @@ class KitClusters(DaemonCase):
     def test_equal_options_are_not_named(self) -> None:
         plan = self.cluster.file(FIRING)
         said = self.said(f"--nodes 2 --profile standard --faults {plan}", f"run --faults {plan.name}")
-        self.assertRegex(said, r"\A.*no program has used the cluster. The tests have started their own clusters.*\n\Z")
+        self.assertRegex(said, r"\A.*no program has used the cluster. The tests started their own clusters.*\n\Z")
 
     def test_explore_names_the_options_too(self) -> None:
         login = 'pkcs11-tool --module "$PKCS11_MODULE" --login --pin "$PKCS11_PIN" --list-objects'

@@ -101,8 +101,8 @@ class Mistakes(ProjectCase):
             ('file = "none.pem"', "there is no file none.pem"),
             ('file = "large"', "1 MiB"),
             ("file = []", "empty list"),
-            (f'file = "-----BEGIN {PASSWORD}"', "must name a file"),
-            (f'type = "aes:32", file = "{SECRET.hex()}"', "must name a file"),
+            (f'file = "-----BEGIN {PASSWORD}"', "must be a path"),
+            (f'type = "aes:32", file = "{SECRET.hex()}"', "must be a path"),
             ('id = "01"', "needs a file, or the type"),
             ('type = "aes:256"', "aes:16, aes:24 or aes:32"),
             ('type = "ec:p256"', "known curve"),
@@ -117,12 +117,12 @@ class Mistakes(ProjectCase):
             ('type = "rsa:2048", self_signed = "signer"', "must look like CN="),
             ('type = "rsa:2048", public_key = false', "only an imported private key"),
             ('file = "web.crt", sign = true', "sign is for a private or a secret key"),
-            ('file = ["web.key", "client.crt"]', "no certificate is for the key"),
+            ('file = ["web.key", "client.crt"]', "no certificate matches the key"),
             ('file = ["web.key", "web.crt", "renewed.crt"]', "several certificates"),
             ('file = ["web.key", "client.key"]', "different keys"),
-            ('file = ["web.crt", "client.crt"]', "aren't one chain"),
+            ('file = ["web.crt", "client.crt"]', "don't form one chain"),
             ('file = "cut.crt"', "cut.crt is truncated"),
-            ('file = ["web.key", "web.csr"]', "web.csr has a certificate request"),
+            ('file = ["web.key", "web.csr"]', "web.csr contains a certificate request"),
             ('file = "client.p12"', "give its password"),
             (f'file = "client.p12", password = "{PASSWORD}x"', "password of client.p12 is wrong"),
             (f'file = "locked.pem", password = "{PASSWORD}x"', "the password is wrong"),
@@ -189,7 +189,13 @@ class Commands(ProjectCase):
         self.assertEqual((key["id"], key["wrap"], key["encrypt"]), ("0x0b", True, True))
 
         again = self.strongroom("key import file --label data --path aes.bin --type aes:32 --attributes wrap=false")
-        self.assertEqual(again, {"created": [], "warnings": ['"data" exists, and keeps other values for wrap']})
+        self.assertEqual(
+            again,
+            {
+                "created": [],
+                "warnings": ['"data" already exists with different values for wrap, which weren\'t changed'],
+            },
+        )
 
     def test_import_pem_sends_a_secret_key_to_import_file(self):
         self.up()

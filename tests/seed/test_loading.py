@@ -47,8 +47,8 @@ class KeptCluster(ProjectCase):
             ('label = "web", file = "other.key"', "another key"),
             ('label = "web", file = "web.key", id = "02"', "another ID"),
             ('label = "web", file = ["web.key", "renewed.crt"]', "another certificate"),
-            ('label = "web", type = "aes:16"', "another class"),
-            ('label = "pair", type = "ec:secp256k1"', "another type, size or curve"),
+            ('label = "web", type = "aes:16"', "a different class"),
+            ('label = "pair", type = "ec:secp256k1"', "a different type, size or curve"),
             ('label = "pair", type = "ec:secp256r1", self_signed = "CN=pair"', "without the self-signed"),
             ('label = "signer", type = "ec:secp256k1", self_signed = "CN=other"', "another certificate"),
             ('label = "data", type = "aes:32", file = "other.bin"', "another key"),
@@ -61,7 +61,8 @@ class KeptCluster(ProjectCase):
         before = self.state()
         self.write_seed(*ENTRIES[:-1], ENTRIES[-1] + ", extractable = true")
         self.assertEqual(
-            self.up()["warnings"], ['hsm.toml: line 8: "data" exists, and keeps other values for extractable']
+            self.up()["warnings"],
+            ['hsm.toml: line 8: "data" already exists with different values for extractable, which weren\'t changed'],
         )
         self.assertEqual(self.state(), before)
 

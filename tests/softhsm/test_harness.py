@@ -66,7 +66,7 @@ class Run(Project):
     def test_commands_reach_the_daemon_of_a_token(self):
         self.sh("init a; keygen a 01; init b; strongroom softhsm with a down; STRONGROOM_TRACE=calls sign a")
         self.assertIn('"C_Sign"', (self.folder / "calls").read_text())
-        self.assertNotIn("Trouble", self.sh("strongroom softhsm with a status --human"))
+        self.assertNotIn("Problems", self.sh("strongroom softhsm with a status --human"))
         self.sh("strongroom softhsm with a fault load plan.toml; strongroom softhsm with a fault node stop 0")
         self.assertEqual(self.sh(THREE_SIGNATURES), "0\n1\n0\n")
         self.assertEqual(self.data("softhsm with b fault list")["faults"], [])
@@ -134,7 +134,7 @@ class Explore(Project):
         self.sh('echo "directories.tokendir = $PWD/tokens" >softhsm2.conf; init a; keygen a 01')
         self.script("tests", "sign a")
         report = self.explore("--calls C_SignInit --failures error", ok=True)
-        self.assertTrue(any("only one run goes at a time" in note for note in report["notes"]), report)
+        self.assertTrue(any("runs happen one at a time" in note for note in report["notes"]), report)
 
 
 if __name__ == "__main__":

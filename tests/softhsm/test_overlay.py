@@ -42,7 +42,7 @@ class OfSoftHsm(Project):
         before = self.sh(LISTING)
 
         self.assertEqual(self.sh("user a -O --type privkey"), real)
-        self.assertNotIn("Trouble", self.sh("strongroom softhsm with a status --human"))
+        self.assertNotIn("Problems", self.sh("strongroom softhsm with a status --human"))
         self.sh("public a --pin wrong -O", ok=False)
         self.sh("keygen a 02; for t in privkey pubkey; do user a -b -y $t -d 02; done")
         self.assertEqual(self.sh(LISTING), before)
@@ -137,14 +137,14 @@ class OfSoftHsm(Project):
 
     def test_damaged_overlay_is_no_reason_to_delete_the_token(self):
         self.sh("(LIB=$SOFTHSM; init a); keygen a 01; echo garbage >tokens/*/strongroom.changes")
-        self.assertRegex(self.complaint("sign a"), "strongroom.changes.*as SoftHSM left it$")
+        self.assertRegex(self.complaint("sign a"), "strongroom.changes.*the state in which SoftHSM left it$")
 
     def test_import_names_the_changes_that_it_lacks(self):
         self.sh("(LIB=$SOFTHSM; init a; keygen a 01); keygen a 02")
         self.env["STRONGROOM_HOME"] = str(self.folder / "home")
         self.addCleanup(self.sh, "strongroom down")
         [warning] = self.data("import softhsm --pin 1234")["warnings"]
-        self.assertRegex(warning, "2 new objects.*only what SoftHSM sees")
+        self.assertRegex(warning, "2 new objects.*Only what SoftHSM sees")
 
 
 if __name__ == "__main__":

@@ -149,7 +149,7 @@ class Root(Project):
             for library in $SOFTHSM $own; do pkcs11-tool --module $library -I; done
             strongroom softhsm off; cmp before $own; cmp before $SOFTHSM""")
         self.assertEqual(printed.count("Strongroom in place of SoftHSM"), 2)
-        self.assertIn("warning: An upgrade of SoftHSM brings it back at /usr/local/", printed)
+        self.assertIn("warning: Upgrading SoftHSM restores its library at /usr/local/", printed)
 
     def test_tokens_are_read_on_a_full_disk_that_also_has_tmp(self):
         self.sh("(LIB=$SOFTHSM; init b; keygen b 01); init a; keygen a 01")
@@ -206,7 +206,7 @@ class FileSystem(Project):
         for end in ("original", "command", "daemon", "defaults", "toml"):
             preparation = f"echo other > {SOFTHSM.resolve().with_name(name)}.{end}"
             # `on` changes nothing here, and the script expects some change.
-            self.assertIn("has recorded it", self.check_restored(preparation, f"{refused}; touch /opt"))
+            self.assertIn("has no record of it", self.check_restored(preparation, f"{refused}; touch /opt"))
 
     def test_removing_the_package_runs_both_off_commands(self):
         preparation = f"mv /srv/bin/* /usr/bin; echo {shlex.quote(PREREMOVE.read_text())} > /srv/preremove"

@@ -220,13 +220,13 @@ class Files(Case):
     def test_bad_file_names_its_cause_and_makes_no_cluster(self):
         mistakes = {
             DEVICE.replace("ec-private", "teapot"): "line 1: unknown subject.*teapot",
-            DEVICE.replace("TOKEN", "TOKN"): "line 2: unknown question.*TOKN",
-            DEVICE.replace("VALUE", "VALU"): "line 2: unknown answer.*VALU_",
+            DEVICE.replace("TOKEN", "TOKN"): "line 2: unknown check.*TOKN",
+            DEVICE.replace("VALUE", "VALU"): "line 2: unknown result.*VALU_",
             f'{DEVICE}ok = [\r\n"LABEL",\r\n"TOKEN=false"]': "line 5.*line 2",
             DEVICE[:-5]: "line 2",
             f"format = 4\n{DEVICE}": "line 1: format 4 is newer",
             f'unfinished = "0badcafe"\n{DEVICE}': "unfinished",
-            "": "no answers",
+            "": "no probe results",
         }
         for content, pattern in mistakes.items():
             with self.subTest(content=content):
@@ -432,7 +432,7 @@ class Clusters(Case):
     def test_missing_or_damaged_copy_fails_c_initialize_until_up(self):
         script = "import ctypes, os; print(ctypes.CDLL(os.environ['PKCS11_MODULE']).C_Initialize(None))"
         self.twin()
-        for content, cause in ((None, "No such file"), (DEVICE[:-5], "line 2"), ("", "no answers")):
+        for content, cause in ((None, "No such file"), (DEVICE[:-5], "line 2"), ("", "no probe results")):
             with self.subTest(cause=cause):
                 self.copy.unlink()
                 if content is not None:
@@ -501,7 +501,7 @@ class Commands(Case):
         script = 'pkcs11-tool --module "$PKCS11_MODULE" -l -p "$PKCS11_PIN" --keygen --key-type AES:32'
         self.device.write_text(OTHER.replace("TOKEN=false", "TOKEN=true"))
         ended = self.cluster.run("strongroom", "explore", "--profile", "device.toml", "sh", "-c", script, ok=False)
-        self.assertIn("the twin refuses: device.toml:2: generate aes", ended.said)
+        self.assertIn("The twin rejected a call because of this rule: device.toml:2: generate aes", ended.said)
 
     def test_python_kit_takes_a_file_as_a_string_or_a_path(self):
         env = self.cluster.plain | {"PYTHONPATH": str(KIT), "STRONGROOM_BIN_DIR": str(BIN)}

@@ -72,7 +72,7 @@ fn an_interrupted_import_begins_anew_and_imports_nothing_twice() {
         let said = fs::read_to_string(&printed).expect("a message");
         assert!(said.contains(" of 402 objects were imported, but "), "{said}");
         assert!(
-            said.contains("The cluster many is incomplete. Run the command again, which starts it over"),
+            said.contains("The cluster many is incomplete. Run the command again to restart its import"),
             "{said}"
         );
 
@@ -84,8 +84,8 @@ fn an_interrupted_import_begins_anew_and_imports_nothing_twice() {
             let this = refused.iter().find(|object| object["label"] == label).expect(label);
             this["reason"].as_str().expect("a reason")
         };
-        assert_eq!(refused("long"), "it has 500004 bytes, and an object can have 409600");
-        assert_eq!(refused(""), "it's empty: SoftHSM was interrupted while it created it");
+        assert_eq!(refused("long"), "it has 500004 bytes, and an object can have at most 409600");
+        assert_eq!(refused(""), "it's empty: SoftHSM was interrupted while creating it");
         assert_eq!(objects(), OBJECTS);
         assert!(softhsm.refusal(&["--pin", PIN]).contains("cluster many already exists"));
     });

@@ -25,10 +25,10 @@ fn unreadable_token_creates_no_cluster() {
         assert_eq!(clusters(&cluster), ["default"], "{refusal}");
         assert_eq!(softhsm.state(), before, "{refusal}");
     };
-    refused(&["--pin", PIN], "has no tokens of SoftHSM");
+    refused(&["--pin", PIN], "contains no SoftHSM tokens");
     fs::write(softhsm.tokens().join("note"), "text").expect("a file");
     fs::create_dir(softhsm.tokens().join("folder")).expect("a folder");
-    refused(&["--pin", PIN], "has no tokens of SoftHSM");
+    refused(&["--pin", PIN], "contains no SoftHSM tokens");
 
     softhsm.create("one", PIN);
     softhsm.create("two", "4321");
@@ -38,8 +38,8 @@ fn unreadable_token_creates_no_cluster() {
         &["--pin", PIN, "--token", "one", "--so-pin", "wrong"],
         "the SO PIN of the SoftHSM token \"one\" is wrong",
     );
-    refused(&["--pin", PIN, "--token", "three"], "has no token \"three\". There are \"");
-    refused(&["--pin", PIN, "--cluster", "name"], "--cluster is for one token");
+    refused(&["--pin", PIN, "--token", "three"], "has no token \"three\". The tokens are \"");
+    refused(&["--pin", PIN, "--cluster", "name"], "--cluster works only for a single token");
     refused(&["--pin", PIN, "--token", "one", "--cluster", "default"], "cluster default already exists");
     refused(&["--pin", PIN, "--token", "one", "--cluster", "a/b"], "a cluster's name has");
 
@@ -47,8 +47,8 @@ fn unreadable_token_creates_no_cluster() {
     let header = softhsm.folder_of("one").join("token.object");
     let whole = fs::read(&header).expect("a file");
     fs::write(&header, &whole[..whole.len() - 1]).expect("a file");
-    refused(&["--pin", PIN], "is damaged: it ends too early");
-    refused(&["--pin", PIN, "--token", "one"], "is damaged: it ends too early");
+    refused(&["--pin", PIN], "is damaged: it's truncated");
+    refused(&["--pin", PIN, "--token", "one"], "is damaged: it's truncated");
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn token_with_a_file_that_stays_locked_is_refused() {
             fcntl_lock(&file, FlockOperation::LockExclusive).expect("a lock");
             // Reading the file in this process would end the lock.
             let refusal = softhsm.refusal(&["--pin", PIN]);
-            assert!(refusal.contains("end the programs that use SoftHSM"), "{refusal}");
+            assert!(refusal.contains("stop the programs that use SoftHSM"), "{refusal}");
         }
     }
 }

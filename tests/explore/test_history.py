@@ -46,7 +46,7 @@ MISTAKES = [
     Mistake("history_server.c", "shared-session", "C_Sign", LOADS, "isn't thread-safe.*CKR_OPERATION_"),
     Mistake("history_server.c", "ignored-error", "C_GenerateRandom", "error,outage", "mishandles a failed C_Generate"),
     Mistake("history_server.c", "old-handle", "C_Sign", "restart,removed,reinitialize", "keeps an old handle"),
-    Mistake("kms_history.py", "tags", "kms:ListResourceTags", "stale", hint="doesn't show a new resource"),
+    Mistake("kms_history.py", "tags", "kms:ListResourceTags", "stale", hint="new AWS resource isn't visible yet"),
     Mistake("kms_history.py", "padding", "kms:Sign", "leading-zero", "leading zero in the result of kms:Sign"),
     Mistake("kms_history.py", "aliases", "kms:ListAliases", "short-page", "reads only one page of kms:ListAliases"),
 ]

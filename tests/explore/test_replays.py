@@ -39,7 +39,7 @@ class Replays(Case):
         self.assertIn("no program ./gone", self.explore(*under, "env", "--", "./gone", code=1))
         self.assertIn("wasn't tried", self.explore(*under, "true", code=1))
         (self.box.out / "exploration.json").unlink()
-        self.assertIn("no longer has the command", self.explore(*under, "env", code=1))
+        self.assertIn("no longer contains the command", self.explore(*under, "env", code=1))
         shutil.rmtree(self.box.out)
         self.assertIn("has no report", self.explore(*under, "env", code=1))
 

@@ -23,7 +23,7 @@ class Servers(Case):
         self.assertEqual(results(self.serve(server("correct"), "--expect", "success", code=2)), ["error"])
 
     def test_server_that_never_gets_ready_is_refused(self):
-        self.assertRegex(self.serve("sleep 600", "--timeout", "1s", code=1), "never got ready.*STRONGROOM_PORT")
+        self.assertRegex(self.serve("sleep 600", "--timeout", "1s", code=1), "never became ready.*STRONGROOM_PORT")
 
     def test_server_that_exits_is_refused_with_its_output(self):
         self.assertRegex(self.serve("echo no license >&2; exit 4", code=1), "exit code 4.*no license")

@@ -140,7 +140,7 @@ class Files(Case):
         self.install()
         self.command.write_text("from pip")
         self.install(ok=False)
-        self.assertIn(f"{self.command} stays", self.uninstall())
+        self.assertIn(f"{self.command} wasn't removed", self.uninstall())
         self.assertEqual(self.remaining(), ["bin", "bin/strongroom"])
         self.assertEqual(self.command.read_text(), "from pip")
 
@@ -156,7 +156,7 @@ class Files(Case):
 
     def test_another_command_earlier_in_path_is_named(self):
         self.env["PATH"] += f":{BIN}:{self.command.parent}"
-        self.assertIn(f"PATH finds {BIN}/strongroom first", self.install())
+        self.assertIn(f"{BIN}/strongroom, takes precedence in your PATH", self.install())
 
     def test_damaged_record_removes_nothing(self):
         self.install()

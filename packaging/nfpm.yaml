@@ -7,9 +7,9 @@ priority: optional
 maintainer: The Strongroom developers
 description: |
   software HSM cluster that behaves like AWS CloudHSM
-  Applications use their keys by PKCS#11, while the keys stay in a daemon with
-  several HSM nodes. Nodes can be made to fail, to test software that depends
-  on HSMs.
+  Applications use their keys through PKCS#11, while the keys stay in a daemon
+  that runs several HSM nodes. You can make nodes and calls fail, to test
+  software that depends on HSMs.
 license: Apache-2.0
 overrides:
   deb:

@@ -8,14 +8,14 @@ settings=/run/strongroom.env
 removed=/var/lib/strongroom.removed
 
 if [ "$1" = triggered ]; then
-    /usr/bin/strongroom cloudhsm off --human --conflicting || echo "Some links for the Java provider remain." >&2
+    /usr/bin/strongroom cloudhsm off --human --conflicting || echo "Some links to Strongroom's Java provider couldn't be removed." >&2
     exit 0
 fi
 
 # label PATH...: gives files the labels that SELinux's policy has for them.
 label() {
     if command -v restorecon > /dev/null; then
-        restorecon -i -R "$@" || echo "SELinux may deny access to $*: run restorecon -R for them." >&2
+        restorecon -i -R "$@" || echo "SELinux may deny access to $*: run \`restorecon -R $*\` as root." >&2
     fi
 }
 
@@ -27,7 +27,7 @@ wait_for_daemon() {
         fi
         sleep 0.1
     done
-    echo "Strongroom's daemon doesn't answer yet: run \`strongroom up\` as root, which waits for it or says why it fails." >&2
+    echo "Strongroom's daemon isn't responding yet. Run \`strongroom up\` as root to wait for the daemon, or to see why it can't start." >&2
 }
 
 # A service that doesn't start must not leave the package half installed.
@@ -35,7 +35,7 @@ start_service() {
     if systemctl "$1" strongroom; then
         wait_for_daemon
     else
-        echo "The service strongroom didn't start: read \`systemctl status strongroom\`." >&2
+        echo "The strongroom service didn't start. To see why, run \`systemctl status strongroom\`." >&2
     fi
 }
 
@@ -50,7 +50,7 @@ start_without_service() {
 # Ends a daemon that runs outside the service. Fails if there is none.
 end_daemon() {
     strongroom down --home $home | grep --quiet '"was_running":true' || return 1
-    echo "Strongroom's daemon restarts, without the environment variables that it had." >&2
+    echo "Restarting Strongroom's daemon. The new daemon doesn't inherit the old daemon's environment variables." >&2
 }
 
 is_new=
@@ -67,7 +67,7 @@ if [ ! -e $home ]; then
 fi
 
 # The daemon and the module work without these links, for example if /opt is read-only.
-env -i /usr/bin/strongroom cloudhsm on --human || echo "/opt/cloudhsm is incomplete." >&2
+env -i /usr/bin/strongroom cloudhsm on --human || echo "Strongroom couldn't create all its links in /opt/cloudhsm. The daemon and the PKCS#11 module work without them." >&2
 label /opt/cloudhsm /usr/lib64/engines-* /usr/lib64/ossl-modules
 
 # The command line of a daemon that runs outside the service. The number in the lock stays when a daemon ends.
@@ -82,12 +82,12 @@ if [ ! -d /run/systemd/system ]; then
     if end_daemon; then
         start_without_service
     elif [ -n "$is_new" ]; then
-        echo "This system doesn't run systemd, so start Strongroom with \`strongroom up\` as root, also after each reboot."
+        echo "This system doesn't run systemd, so start Strongroom with \`strongroom up\` as root, now and after each reboot."
     fi
 else
     systemctl daemon-reload
     if [ -n "$is_new" ]; then
-        systemctl enable strongroom || echo "The service strongroom won't start after a reboot." >&2
+        systemctl enable strongroom || echo "The strongroom service couldn't be enabled, so it won't start after a reboot." >&2
     fi
     case $words in
     '')
@@ -103,7 +103,7 @@ else
     # `strongroom up` has started it. The new version takes over its clusters.
     *' --background '*)
         if ! end_daemon; then
-            echo "Strongroom's daemon (process $pid) didn't stop: run \`strongroom down\` and \`strongroom up\` as root." >&2
+            echo "Strongroom's daemon (process $pid) didn't stop. To restart it, run \`strongroom down\` and then \`strongroom up\` as root." >&2
         elif systemctl is-enabled --quiet strongroom; then
             (umask 077 && echo "STRONGROOM_SERVE_OPTIONS=\"--background $aws\"" > $settings)
             label $settings
@@ -113,7 +113,7 @@ else
         fi
         ;;
     *)
-        echo "Strongroom's daemon (process $pid) runs outside the service: restart it, so that it runs this version." >&2
+        echo "Strongroom's daemon (process $pid) isn't managed by the strongroom service. Restart the daemon yourself to use the new version." >&2
         ;;
     esac
 fi

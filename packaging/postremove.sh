@@ -15,7 +15,7 @@ remove)
 purge | 0)
     rm -f $removed
     if [ -d $home ]; then
-        echo "The keys are still in $home. Delete the folder if nobody needs them." >&2
+        echo "The keys are still in $home. Delete that directory if you no longer need them." >&2
     fi
     ;;
 esac

@@ -111,7 +111,7 @@ def save(picture: bytes, path: Path) -> None:
 
 def main(binaries: Path, pictures: Path, seconds: float) -> None:
     if not (binaries / "strongroom").is_file():
-        sys.exit(f"{binaries} has no `strongroom`: run `cargo build`, or correct STRONGROOM_BIN_DIR")
+        sys.exit(f"{binaries} has no `strongroom`: run `cargo build`, or fix STRONGROOM_BIN_DIR")
     with tempfile.TemporaryDirectory() as first, tempfile.TemporaryDirectory() as second:
         save(report(Sandbox(binaries, Path(first))), pictures / "report.png")
         print(f"The console's timeline needs {seconds:.0f} s of traffic.", flush=True)

@@ -40,9 +40,9 @@ class BadInput(Case):
 
     def test_a_wrong_pin(self):
         for way in WAYS:
-            self.refuse("the cluster refuses the PIN in CLOUDHSM_PIN", ways=[way], CLOUDHSM_PIN=f"{USER}:{PASSWORD}!")
+            self.refuse("the cluster rejects the PIN in CLOUDHSM_PIN", ways=[way], CLOUDHSM_PIN=f"{USER}:{PASSWORD}!")
         old = {"CLOUDHSM_PIN": None, "n3fips_password": f"nobody:{PASSWORD}"}
-        self.refuse("the cluster refuses the PIN in n3fips_password", ways=[ENGINE], **old)
+        self.refuse("the cluster rejects the PIN in n3fips_password", ways=[ENGINE], **old)
         # Each process has tried once, so the user isn't locked.
         ENGINE.expect_signature(self.ec)
 
@@ -68,7 +68,7 @@ class BadInput(Case):
         # OpenSSL computes a point from the filler.
         path = self.cluster.file(self.cluster.openssl("ec", "-no_public", "-in", self.ec.path).stdout)
         self.refuse(NO_KEY, ways=[PROVIDER, Way(DEBIAN, "provider-first")], path=path)
-        self.refuse("lacks a named prime curve or its public key", ways=[ENGINE], path=path)
+        self.refuse("is missing a named prime curve or its public key", ways=[ENGINE], path=path)
 
     def test_a_file_that_is_cut_short(self):
         for key, label in ((self.ec, "EC PRIVATE KEY"), (self.rsa, "RSA PRIVATE KEY")):

@@ -138,7 +138,7 @@ class Serving(Case):
                     change_password(cluster, "another-password")
                     try:
                         for _ in range(4):
-                            nginx.check_handshakes_fail([key] * 3, "the cluster refuses the PIN in CLOUDHSM_PIN")
+                            nginx.check_handshakes_fail([key] * 3, "the cluster rejects the PIN in CLOUDHSM_PIN")
                             nginx.kill_workers()
                         self.assertEqual(refused_logins(cluster) - before, 1)
                     finally:
@@ -197,7 +197,7 @@ class Serving(Case):
     def test_nginx_does_not_start_with_a_missing_or_wrong_pin(self):
         wrong = f"{USER}:{PASSWORD}2"
         for setup in BOTH:
-            for pin, words in ((None, "CLOUDHSM_PIN isn't set"), (wrong, "refuses the PIN in CLOUDHSM_PIN")):
+            for pin, words in ((None, "CLOUDHSM_PIN isn't set"), (wrong, "rejects the PIN in CLOUDHSM_PIN")):
                 with self.subTest(setup, words=words):
                     before = refused_logins(self.cluster)
                     self.assertIn(words, Nginx(self.cluster, setup, self.sites, CLOUDHSM_PIN=pin).refusal())

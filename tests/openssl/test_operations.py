@@ -67,7 +67,7 @@ class FipsMode(Case):
     def test_the_rules_of_the_profile_hold(self):
         ciphertext = self.rsa.public.encrypt(MESSAGE, padding.PKCS1v15())
         for way in WAYS:
-            self.assertIn("the profile cloudhsm doesn't allow it", way.decrypt(self.rsa, ciphertext, ok=False).stderr)
+            self.assertIn("the `cloudhsm` profile doesn't allow it", way.decrypt(self.rsa, ciphertext, ok=False).stderr)
 
     def test_a_reference_key_also_verifies_and_encrypts(self):
         for way in [PROVIDER, NEW_PROVIDER]:

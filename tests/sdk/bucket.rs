@@ -103,7 +103,7 @@ fn images_move_to_the_bucket_and_are_read_from_there() {
     *image.last_mut().unwrap() ^= 1;
     fs::write(path, image).unwrap();
     let refused = run_any(&mut cluster.strongroom(&["backup", "verify", "--id", &id])).expect_failure();
-    assert!(refused.stdout().contains("the backup is refused: "), "{}", refused.report());
+    assert!(refused.stdout().contains("the backup can't be used: "), "{}", refused.report());
     // One that somebody removed is missed by name.
     fs::remove_file(path).unwrap();
     let refused = run_any(&mut cluster.strongroom(&["backup", "verify", "--id", &id])).expect_failure();
@@ -148,7 +148,7 @@ fn unreachable_bucket_loses_no_backup() {
     configure(&mut cluster, SocketAddr::from(([127, 0, 0, 1], port)), SECRET);
     let id = back_up(&cluster);
     data(&mut cluster.strongroom(&["backup", "verify", "--id", &id]));
-    wait_until("a word about it", PATIENCE, || cluster.log().contains("doesn't take of-strongroom/backup-"));
+    wait_until("a word about it", PATIENCE, || cluster.log().contains("to upload of-strongroom/backup-"));
     assert!(!images(&local).is_empty());
 
     // Nor does one that doesn't know us.

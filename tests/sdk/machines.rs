@@ -302,7 +302,7 @@ fn an_installation_that_uses_the_apis_moves_to_etcd_and_back() {
         let refused = run_any(&mut command("a", &["store", "move", "--to", "home", "--cluster", "aws-kms"]));
         let refused = refused.expect_failure().report();
         assert!(
-            refused.contains("the AWS APIs of other machines use it")
+            refused.contains("the AWS APIs on other machines use the cluster")
                 || refused.contains("runs on another machine"),
             "{refused}"
         );

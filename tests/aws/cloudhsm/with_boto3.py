@@ -337,7 +337,7 @@ def caller_identity():
         url = sts.generate_presigned_url("get_caller_identity", HttpMethod=method)
         with urllib.request.urlopen(urllib.request.Request(url, method=method), timeout=10) as answer:
             assert found["UserId"] in answer.read().decode()
-    refused(ClientError, "only GetCallerIdentity", sts.get_session_token)
+    refused(ClientError, "only the STS operation GetCallerIdentity", sts.get_session_token)
 
 
 def active_cluster():

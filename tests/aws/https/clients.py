@@ -172,7 +172,7 @@ class Clients(unittest.TestCase):
         for name in ["", "kms.example:5556", "https://kms.example", "*.example", "kms.example.", "büro.example"]:
             config = self.service.file(f'[aws]\nlisten = "127.0.0.1:0"\nhttps = true\nhost_names = ["{name}"]\n')
             ended = self.service.run("strongroom", "serve", "--config", config, "--home", "other", ok=False)
-            self.assertIn("host_names in the section [aws] has", ended.said)
+            self.assertIn("host_names in the section [aws] lists", ended.said)
 
 
 if __name__ == "__main__":

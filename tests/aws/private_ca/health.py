@@ -59,7 +59,7 @@ class Health(unittest.TestCase):
     def test_many_refused_calls_are_a_trouble_without_any_cluster(self):
         self.miss_alias(50)
         self.assertIn("alias/missing", self.trouble("50 calls of kms:Encrypt failed with NotFoundException")["cause"])
-        self.assertRegex(self.status("--human", "--check"), "^Trouble in the daemon")
+        self.assertRegex(self.status("--human", "--check"), "^Problems in the daemon")
         metrics = self.service.metrics()
         self.assertIn(
             'strongroom_aws_calls_total{service="kms",operation="Encrypt",error="NotFoundException"} 50', metrics
@@ -73,7 +73,7 @@ class Health(unittest.TestCase):
         self.new_key(KeySpec="ECC_NIST_P256", KeyUsage="SIGN_VERIFY")
         self.new_key(Origin="EXTERNAL")
         self.miss_alias(5)
-        self.assertRegex(self.status("--human"), "^No trouble")
+        self.assertRegex(self.status("--human"), "^No problems")
         ending = root(self.pca, days=5)
         self.assertEqual(self.trouble(f"{ending.arn} expires within")["severity"], "warning")
         for node in "01":
@@ -114,8 +114,8 @@ class Health(unittest.TestCase):
         for cluster in "aws-kms", CLUSTER:
             self.service.strongroom("store", "accept", "--cluster", cluster)
         for words, whole, lacking in [
-            ("aws-kms lacks the newest", kept, rotated),
-            (f"{CLUSTER} lacks the", issuer.arn, younger.arn),
+            ("aws-kms is missing the newest", kept, rotated),
+            (f"{CLUSTER} is missing the", issuer.arn, younger.arn),
         ]:
             cause = self.trouble(f"{words} key material of 1 key")["cause"]
             self.assertTrue(lacking in cause and whole not in cause, cause)

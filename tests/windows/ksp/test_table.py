@@ -66,7 +66,7 @@ class Connections(Case):
 
     def test_refused_password_is_tried_once_and_a_corrected_one_works(self):
         said = self.refusal(CLOUDHSM_PIN=f"{USER}:wrong-secret")
-        self.assertIn("refuses the password in the variable CLOUDHSM_PIN", said)
+        self.assertIn("rejects the password in the variable CLOUDHSM_PIN", said)
         self.assertNotIn("wrong-secret", said)
         self.store("CLOUDHSM_PIN", USER, "wrong-secret")
         self.addCleanup(self.store, "CLOUDHSM_PIN")

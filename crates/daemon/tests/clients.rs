@@ -39,7 +39,7 @@ fn rejected_client_gets_the_reason() {
     stranger.stream.write_all(&frame).unwrap();
     let why = stranger.receive::<Handshake>().unwrap().expect("an answer").unwrap_err();
     assert!(why.message.contains("speaks protocol 11, but this node serves protocol 12"), "{why:?}");
-    assert!(why.message.contains("replace the client's library"), "{why:?}");
+    assert!(why.message.contains("upgrade the client's library"), "{why:?}");
     assert!(stranger.is_dropped());
 
     let _crowd: Vec<_> = (0..limits::MAX_CONNECTIONS).map(|_| Client::dial(&home.socket(1))).collect();

@@ -138,7 +138,8 @@ impl ClusterService {
             Some(machine) => {
                 faults.push("may be down".to_owned());
                 Some(format!(
-                    "This machine can't reach etcd, so it doesn't know the state of the machine {machine}"
+                    "This machine receives no updates from etcd, so it doesn't know the state of the machine \
+                     {machine}"
                 ))
             }
             None if has_lost_etcd => {

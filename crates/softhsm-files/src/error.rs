@@ -63,8 +63,8 @@ pub enum TokenError {
 
 /// The way in which a token, a file or an object violates SoftHSM's format.
 ///
-/// The message is a clause that follows the name of the corrupt item, as in "a.object is damaged: it ends too
-/// early".
+/// The message is a clause that follows the name of the corrupt item, as in "a.object is damaged: it's
+/// truncated".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "the message of each variant describes it")]
 pub enum FormatError {

@@ -178,7 +178,7 @@ class KeyObjectTest extends Base {
                     rsa::getPrimeExponentQ, rsa::getCrtCoefficient));
         }
         for (Callable<BigInteger> number : numbers) {
-            refused(UnsupportedOperationException.class, "only the provider CloudHSM", number::call);
+            refused(UnsupportedOperationException.class, "only the CloudHSM provider", number::call);
         }
     }
 }

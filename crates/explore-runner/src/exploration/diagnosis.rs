@@ -191,7 +191,7 @@ fn describe_failure(options: &Options, name: &str, program: &ProgramResult) -> S
         exit @ (Exit::Code(_) | Exit::Signal(_)) => {
             let output = ErrorOutput::new(program);
             let advice = environment_advice(options, &output);
-            format!("{name} fails without a fault: it exited with {exit}{}{advice}", output.quote())
+            format!("{name} fails without a fault: it terminated with {exit}{}{advice}", output.quote())
         }
     }
 }
@@ -235,13 +235,13 @@ fn describe_server_failure(server: &ServerRun, program: &ProgramResult) -> Strin
 
     if let Some(exit) = server.exit {
         return format!(
-            "the server stops even without a fault: it exited with {exit}{printed}. It must keep running in \
+            "the server stops even without a fault: it terminated with {exit}{printed}. It must keep running in \
              the foreground"
         );
     }
     if server.ready_after.is_some() {
         return format!(
-            "a request fails without a fault, after another has succeeded: it exited with {}{printed}. The \
+            "a request fails without a fault, after another has succeeded: it terminated with {}{printed}. The \
              command must succeed every time it runs",
             program.exit
         );

@@ -100,8 +100,8 @@ impl Evaluator<'_> {
         let served = pluralize(server.served.len(), "request");
         if let Some(exit) = server.exit {
             return Some(match load {
-                Load::Repeated => format!("the server exits with {exit} after {served}"),
-                Load::Parallel => format!("the server exits with {exit} when requests overlap"),
+                Load::Repeated => format!("the server terminates with {exit} after {served}"),
+                Load::Parallel => format!("the server terminates with {exit} when requests overlap"),
             });
         }
         if server.failure_count == 0 {

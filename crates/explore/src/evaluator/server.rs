@@ -27,8 +27,8 @@ impl Evaluator<'_> {
 
         let reason = if let Some(exit) = server.exit {
             match server.ready_after {
-                None => format!("the server exited with {exit} before it was ready"),
-                Some(_) => format!("the server exited with {exit}"),
+                None => format!("the server terminated with {exit} before it was ready"),
+                Some(_) => format!("the server terminated with {exit}"),
             }
         } else {
             let Some(recovery) = server.recovery else {

@@ -89,7 +89,7 @@ pub(super) fn describe_cluster(
             ("slot", slot.map(|slot| slot.to_string()).unwrap_or_default()),
             ("module", module.display().to_string()),
             ("config", home.client_config().display().to_string()),
-            ("set_aside", quarantine_path(restored)),
+            ("quarantine", quarantine_path(restored)),
         ]);
 
     let mut data = json!({

@@ -34,7 +34,7 @@ public final class Connections {
         } catch (IOException | LoginException | RuntimeException e) {
             // Java leaves out a provider of java.security that fails, and doesn't say why.
             if (Arrays.stream(e.getStackTrace()).anyMatch(at -> at.getClassName().endsWith("jca.ProviderConfig"))) {
-                System.err.println("strongroom: Java can't load the provider CloudHSM: " + e.getMessage());
+                System.err.println("strongroom: Java can't load the CloudHSM provider: " + e.getMessage());
             }
             throw e;
         }

@@ -138,7 +138,7 @@ final class HsmKeyPairGenerator extends KeyPairGeneratorSpi {
             if (kind == Kind.EC) {
                 publicKey.checkCurve(curve);
             } else if (!Arrays.equals(curve, Curves.ED25519)) {
-                throw NewKey.refusal(KeyAttribute.EC_PARAMS, "doesn't name Ed25519: leave it out");
+                throw NewKey.refusal(KeyAttribute.EC_PARAMS, "doesn't name Ed25519: omit it");
             }
             publicKey.set(KeyAttribute.EC_PARAMS, curve);
         }

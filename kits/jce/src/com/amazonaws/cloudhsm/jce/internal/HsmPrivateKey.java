@@ -35,7 +35,7 @@ public class HsmPrivateKey extends HsmKey implements PrivateKey {
      */
     BigInteger secretNumber(KeyAttribute attribute) {
         return secret(key -> key.number(attribute)).orElseThrow(() -> new UnsupportedOperationException(
-                "only the provider CloudHSM can use this key, so pass that to getInstance; " + HIDDEN));
+                "only the CloudHSM provider can use this key, so pass that to getInstance; " + HIDDEN));
     }
 
     /** Returns what {@code copy} takes from the key's value, if clear key extraction allows that. */
@@ -126,7 +126,7 @@ public class HsmPrivateKey extends HsmKey implements PrivateKey {
         @Override
         public String getAlgorithm() {
             boolean isForSoftware = Callers.isSunEc();
-            return isForSoftware && !isRevealed() ? "a key in an HSM, which only the provider CloudHSM can use" : "EC";
+            return isForSoftware && !isRevealed() ? "a key in an HSM, which only the CloudHSM provider can use" : "EC";
         }
 
         @Override

@@ -52,7 +52,7 @@ public final class Logins {
     static void throwRefusal(InternalException refusal, String source) throws LoginException {
         if (refusal.hasReturnCode("CKR_PIN_INCORRECT", "CKR_PIN_LEN_RANGE", "CKR_USER_PIN_NOT_INITIALIZED")) {
             throw new FailedLoginException("Incorrect credentials are passed for this operation: "
-                    + "Incorrect authentication credentials. Here, the cluster refuses " + source
+                    + "Incorrect authentication credentials. Here, the cluster rejects " + source
                     + "; name a crypto user without a second factor");
         }
         if (refusal.hasReturnCode("CKR_PIN_LOCKED")) {

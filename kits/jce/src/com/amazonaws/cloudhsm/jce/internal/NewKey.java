@@ -270,7 +270,7 @@ final class NewKey {
     private void expect(KeyAttribute attribute, Object expected) throws InvalidKeySpecException {
         Object given = take(attribute);
         if (given != null && !Objects.deepEquals(given, expected)) {
-            throw refusal(attribute, "doesn't fit this " + description() + ": leave it out");
+            throw refusal(attribute, "doesn't fit this " + description() + ": omit it");
         }
     }
 

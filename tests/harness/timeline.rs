@@ -104,7 +104,7 @@ fn a_console_that_starts_late_knows_the_troubles_and_their_causes() {
     let troubles = &clusters[0]["troubles"];
     let expected = json!([
         ["Node 1 is stopped", { "node": 1 }],
-        ["Node 0 delays responses by 5 ms", { "node": 0 }],
+        ["Node 0 delays answers by 5 ms", { "node": 0 }],
         ["1 call failed with CKR_0x80000001", { "result": "CKR_0x80000001" }],
     ]);
     assert_eq!(columns(troubles, &["text", "about"]), expected);

@@ -69,8 +69,8 @@ pub enum KeyFileError {
     Changed,
     /// A key from an external source doesn't match its ID in `keyring.json`. The string describes the source.
     #[error(
-        "the key from {0} doesn't belong to this data directory: provide the newest keys there, and restart \
-         the daemon"
+        "the key from {0} isn't this data directory's current key: provide the newest keys there, and \
+         restart the daemon"
     )]
     ChangedIn(String),
     /// The data directory was used with keys from an external source, but no such source is configured.

@@ -11,7 +11,9 @@ use crate::ck;
 
 /// The error message for a call after a fault plan has closed its idle session. The module then closes the
 /// session on its side, too.
-pub const IDLE_SESSION_ENDED: &str = "the HSM has closed the session, because it was idle (fault plan)";
+///
+/// Don't reword it: modules of other versions recognize the error by this exact text.
+pub const IDLE_SESSION_ENDED: &str = "the HSM has ended the session, because it was idle (fault plan)";
 /// The error message of a fault with `forget = "handles"`. The module then changes the handles of all token
 /// objects.
 pub const HANDLES_CHANGED: &str =

@@ -99,7 +99,7 @@ quirks! {
     /// specifies.
     VendorCodes = "vendor-codes", true;
     /// Ed25519 keys have the key type `CKK_EC`, and sign only with `CKM_CLOUDHSM_EDDSA`. Only the Java
-    /// provider can import them.
+    /// provider can import them, and only outside FIPS mode.
     VendorEddsa = "vendor-eddsa", true;
     /// In FIPS mode, ECDSA doesn't sign with a hash that is weaker than the key, and a generated secret must
     /// be at least 14 bytes long.

@@ -87,12 +87,12 @@ fn faults_are_made_shown_and_ended() {
     assert!(cluster.sockets()[1].exists());
     assert_eq!(fault(&["cut", "1"]), ill("cut", &["is disconnected from its cluster"]));
     assert_eq!(fault(&["heal", "1"]), well);
-    assert_eq!(fault(&["delay", "1", "15"]), ill("running", &["delays responses by 15 ms"]));
+    assert_eq!(fault(&["delay", "1", "15"]), ill("running", &["delays answers by 15 ms"]));
     assert_eq!(
         fault(&["throttle", "1", "50"]),
-        ill("running", &["delays responses by 15 ms", "responds \"busy\" to 50 % of calls"])
+        ill("running", &["delays answers by 15 ms", "answers 50 % of calls by busy"])
     );
-    assert_eq!(fault(&["delay", "1", "0"]), ill("running", &["responds \"busy\" to 50 % of calls"]));
+    assert_eq!(fault(&["delay", "1", "0"]), ill("running", &["answers 50 % of calls by busy"]));
     fault(&["drop", "1", "5"]);
     fault(&["hang", "1"]);
     fault(&["cut", "1"]);
@@ -100,8 +100,8 @@ fn faults_are_made_shown_and_ended() {
     let all = [
         "is disconnected from its cluster",
         "breaks the connections of 5 % of calls",
-        "responds \"busy\" to 50 % of calls",
-        "doesn't respond",
+        "answers 50 % of calls by busy",
+        "answers nothing",
     ];
     assert_eq!(steady(shown["clusters"][0]["nodes"][1].clone()), ill("cut", &all));
     let human = run(&mut cluster.strongroom(&["status", "--human"])).stdout();

@@ -102,7 +102,7 @@ fn initialize_cluster_explains_wrong_certificates() {
         ("the request", csr.clone(), anchor.clone(), "PEM"),
         ("cut short", cut.to_owned(), anchor.clone(), "-----END CERTIFICATE-----"),
         ("garbled", garbled, anchor.clone(), "use the original file"),
-        ("two in one", two, anchor.clone(), "provide only the"),
+        ("two in one", two, anchor.clone(), "provide only one"),
         ("no PEM", "certificate".to_owned(), anchor.clone(), "PEM"),
         ("an anchor that's none", signed.clone(), "certificate".to_owned(), "PEM"),
     ] {

@@ -87,7 +87,7 @@ fn busy_nodes_are_asked_again_and_without_retries_seen() {
         assert_eq!(keys.sign(&session, 1).unwrap_err(), ReturnCode::FUNCTION_FAILED);
         assert_eq!(requests() - before, 1, "it was asked again");
         let status = cluster.node(1);
-        assert_eq!(status.faults, ["responds \"busy\" to 100 % of calls"]);
+        assert_eq!(status.faults, ["answers 100 % of calls by busy"]);
         assert!(cluster.log().contains("WARN"), "the log says nothing of faults");
         cluster.clear_faults(0);
         cluster.clear_faults(1);

@@ -16,7 +16,8 @@ const FUNCTIONS: usize = 104;
 /// Returns the functions that `cloudhsm` lacks, according to the page.
 fn lacking_under_cloudhsm() -> BTreeSet<String> {
     let page = page("docs/reference/functions.md");
-    let (_, rest) = page.split_once("\n## Functions missing from the `cloudhsm` profile\n").expect("the heading");
+    let (_, rest) =
+        page.split_once("\n## Functions missing from the `cloudhsm` profile\n").expect("the heading");
     let section = rest.split("\n## ").next().unwrap_or_default();
     section.split('`').filter(|text| text.starts_with("C_")).map(str::to_owned).collect()
 }

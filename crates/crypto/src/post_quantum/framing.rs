@@ -106,7 +106,7 @@ impl<'a> Framing<'a> {
         if bytes.len() != expected_len {
             return Err(Error::new(
                 ReturnCode::DATA_LEN_RANGE,
-                format!("the data to sign must have {expected_len} bytes, not {}", bytes.len()),
+                format!("the data to sign or verify must have {expected_len} bytes, not {}", bytes.len()),
             ));
         }
         Ok(bytes.into())

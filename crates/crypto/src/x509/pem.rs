@@ -51,7 +51,7 @@ pub fn from_pem(kind: PemKind, text: &str) -> Result<Vec<u8>> {
     let mut encodings = all_from_pem(kind, text)?;
     if encodings.len() > 1 {
         return Err(invalid(format!(
-            "contains {} PEM blocks: provide only the {}",
+            "contains {} PEM blocks: provide only one {}",
             encodings.len(),
             kind.label()
         )));

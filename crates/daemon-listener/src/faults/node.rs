@@ -148,22 +148,24 @@ impl InjectedFaults {
         Self { delay_ms, drop_percent, throttle_percent, hangs: hangs != 0, is_watched: is_watched != 0 }
     }
 
-    /// Returns a phrase for each active fault, such as "delays responses by 50 ms", for status and logs.
+    /// Returns a phrase for each active fault, such as "delays answers by 50 ms", for status and logs.
+    ///
+    /// Don't reword the phrases. They are values in the JSON of `node list`, which users' tests compare.
     pub fn describe(self) -> Vec<String> {
         let Self { delay_ms, drop_percent, throttle_percent, hangs, is_watched: _ } = self;
 
         let mut phrases = Vec::new();
         if delay_ms > 0 {
-            phrases.push(format!("delays responses by {delay_ms} ms"));
+            phrases.push(format!("delays answers by {delay_ms} ms"));
         }
         if drop_percent > 0 {
             phrases.push(format!("breaks the connections of {drop_percent} % of calls"));
         }
         if throttle_percent > 0 {
-            phrases.push(format!("responds \"busy\" to {throttle_percent} % of calls"));
+            phrases.push(format!("answers {throttle_percent} % of calls by busy"));
         }
         if hangs {
-            phrases.push("doesn't respond".to_owned());
+            phrases.push("answers nothing".to_owned());
         }
         phrases
     }
@@ -196,7 +198,7 @@ mod tests {
         assert_eq!(faults.current(), Some(all));
         assert_eq!(
             all.describe(),
-            ["delays responses by 60000 ms", "responds \"busy\" to 100 % of calls", "doesn't respond"]
+            ["delays answers by 60000 ms", "answers 100 % of calls by busy", "answers nothing"]
         );
         faults.change(|injected| *injected = InjectedFaults::default());
         assert_eq!(faults.current(), None);

@@ -161,7 +161,7 @@ impl ConnectionHandler<'_> {
         if self.guard.is_closed() {
             return Error::new(LOST_REPLY_CODE, "the node stopped before it responded");
         }
-        Error::new(LOST_REPLY_CODE, "the client closed the connection before the node responded")
+        Error::new(LOST_REPLY_CODE, "the client stopped waiting before the node responded")
     }
 
     /// Handles a request that only observes the application, as defined by

@@ -104,7 +104,7 @@ pub enum AddressError {
         last_error.as_ref().map(|(address, error)| format!(" ({address}: {error})")).unwrap_or_default()
     )]
     NoPort { first: u16, last_error: Option<(Ipv4Addr, io::Error)> },
-    #[error("{} can't be written, so no address was assigned to the node: {error}", file.display())]
+    #[error("{} can't be written, so the change to the node's address wasn't saved: {error}", file.display())]
     NotStored { file: PathBuf, error: io::Error },
 }
 

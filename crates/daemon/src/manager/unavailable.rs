@@ -167,11 +167,7 @@ impl fmt::Display for UnavailableError {
             RecoveryHint::InCause => Ok(()),
             RecoveryHint::Retry => f.write_str(". Nothing is lost, and the daemon retries every few seconds"),
             RecoveryHint::Accept => {
-                write!(
-                    f,
-                    ". The data is intact, so no backup is needed: run {} to serve it again",
-                    accept_command(&self.part)
-                )
+                write!(f, ". No backup is needed: run {} to serve the data again", accept_command(&self.part))
             }
             RecoveryHint::AcceptOlder => write!(
                 f,

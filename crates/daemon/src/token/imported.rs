@@ -31,7 +31,7 @@ const FIRST_NEW_HANDLE: u64 = 1 << 30;
 const UNREADABLE_CHANGE: &str =
     "an object in strongroom.changes: restore the earlier token.object, or move strongroom.changes away";
 const UNPROTECTED_COPY: &str = "its strongroom.key file exposes the token's keys without the PIN: to fix \
-    this, log in once with write access to that file";
+    this, log in once with write access to the token's directory";
 const DIVERGED: &str = "SoftHSM's files have changed or were restored, but the earlier changes in \
     strongroom.changes still apply: move that file away to use only SoftHSM's objects and PINs";
 

@@ -81,7 +81,7 @@ fn mechanisms() -> String {
     }
 
     page += "\n## Notes on mechanisms\n\n\
-             These notes apply to all profiles:\n";
+             These notes apply wherever a profile supports the mechanism and the key size:\n";
     page += "\n- `CKM_EDDSA` with an empty context and without `phFlag` is pure Ed25519, because Ed25519ctx requires a context.\n\
              - `CKM_EC_KEY_PAIR_GEN_W_EXTRA_BITS` generates private keys with the same distribution as `CKM_EC_KEY_PAIR_GEN`.\n\
              - GCM decryption has a [size limit](../reference/limits.md#data-and-attributes), because the node must verify the tag before it\n  \

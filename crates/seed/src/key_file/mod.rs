@@ -301,8 +301,8 @@ impl Object {
         match block.der().map(Self::from_der) {
             // A block such as `EC PARAMETERS` may accompany a key, so only other unknown blocks are errors.
             Ok(Self::Encoded(Encoded::Other, _)) if !label.ends_with("PARAMETERS") => Self::Corrupt(format!(
-                "contains a {} block that is damaged or in an unsupported format: convert a key with \
-                 `openssl pkey`, and a certificate with `openssl x509`",
+                "contains a block labeled {} that is damaged or in an unsupported format: convert a key \
+                 with `openssl pkey`, and a certificate with `openssl x509`",
                 visible(label)
             )),
             Ok(object) => object,

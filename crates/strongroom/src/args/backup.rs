@@ -110,7 +110,8 @@ pub(crate) struct Restore {
     /// With --name: number of nodes
     #[arg(long, value_name = "N", default_value_t = 2, requires = "name", value_parser = clap::value_parser!(u16).range(1..=28))]
     pub(crate) nodes: u16,
-    /// With --name: token label. If the original cluster still exists, the default is the new name
+    /// With --name: token label. The default is the label in the backup, or the new name if a working cluster
+    /// already has that label
     #[arg(long, value_name = "LABEL", requires = "name")]
     pub(crate) token_label: Option<String>,
     /// With --name: don't give the cluster a slot, so that applications don't see it; commands can still use
@@ -120,8 +121,8 @@ pub(crate) struct Restore {
     /// Restore only one AWS API with its clusters, or only the CAs and the configuration
     #[arg(long, value_name = "PART", conflicts_with = "name")]
     pub(crate) only: Option<PartName>,
-    /// Also replace clusters that contain no objects, and unavailable components that could be repaired
-    /// without this backup
+    /// Also replace clusters that contain no objects, unavailable components that could be repaired without
+    /// this backup, and an unavailable cluster that only shares its name with the one in the backup
     #[arg(long)]
     pub(crate) replace: bool,
     /// Also restore settings that run programs, weaken security or send data elsewhere

@@ -12,7 +12,8 @@ use super::HomeOption;
 pub(crate) struct Status {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Exit with 1 if no daemon is running, or if there is a critical problem that no test has injected
+    /// Exit with 1 if no daemon is running, or for some critical problems, such as an expired certificate.
+    /// Injected faults and problems that a client can cause are ignored
     #[arg(long)]
     pub(crate) check: bool,
 }

@@ -186,7 +186,7 @@ pub(crate) enum Command {
     /// an application needs: the module's path, the slot, the token label and the PINs.
     ///
     /// You can run the command again to see the same information. An existing cluster keeps its users, keys,
-    /// nodes and profile.
+    /// nodes and profile, except that a twin switches to the twin file that you pass with --profile.
     #[command(after_help = up::EXAMPLES)]
     Up(Up),
     /// Run a command, such as a test suite, with a temporary cluster

@@ -41,7 +41,7 @@ const EXTENSION_COMMANDS: [(&str, &str); 10] = [
     ("user", "reset-password"),
 ];
 /// The options that only `strongroom` has. They are still accepted in this mode, but hidden from the help.
-const EXTENSION_OPTIONS: [&str; 5] = ["home", "human", "json", "login-role", "login-username"];
+const EXTENSION_OPTIONS: [&str; 6] = ["home", "human", "json", "login-role", "login-username", "pair"];
 
 /// The value of `--config`, once the command line has been parsed.
 static CONFIG_OPTION: OnceLock<Option<PathBuf>> = OnceLock::new();

@@ -154,7 +154,7 @@ mod tests {
         let condition = |&(state, cause): &(NodeState, Option<&str>)| Condition {
             state,
             has_lost_etcd: false,
-            faults: Vec::from_iter(cause.map(|_| "doesn't respond".to_owned())),
+            faults: Vec::from_iter(cause.map(|_| "answers nothing".to_owned())),
             is_counted: true,
             since: None,
             cause: cause.map(str::to_owned),
@@ -176,7 +176,7 @@ mod tests {
             [
                 "Nodes 0 and 2 are stopped: A",
                 "Node 1 is stopped: B",
-                "Each of nodes 3 and 4 doesn't respond: C"
+                "Each of nodes 3 and 4 answers nothing: C"
             ]
         );
     }

@@ -118,7 +118,7 @@ fn panel(report: &Report, entry: &RunEntry, body: &str) -> String {
     let RunEntry { index, run, finding, status } = *entry;
     let finding = render_each(finding, |(finding_index, finding)| {
         format!(
-            "<dt>Finding</dt><dd><a href=\"#finding-{}\">{}</a>. Reproduce it: {}</dd>",
+            "<dt>Finding</dt><dd><a href=\"#finding-{}\">{}</a>. Reproduce its example run: {}</dd>",
             finding_index + 1,
             Escaped(&finding.name),
             code(&report.replay_command(finding)),

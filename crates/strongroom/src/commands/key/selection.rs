@@ -5,7 +5,7 @@ use strongroom_crypto::x509::Certificate;
 use strongroom_model::{AttributeType as A, Attributes, Blob, ObjectClass, ObjectInfo};
 
 use super::duplicates::{describe_keys, foreign_owner};
-use super::search::{find, find_one, find_visible};
+use super::search::{find, find_one, find_visible, is_same_pair};
 use super::{display_name, read_byte_attributes};
 use crate::attributes::{Filter, class_name};
 use crate::error::{CliError, ErrorCode};
@@ -79,6 +79,16 @@ fn find_pair(session: &Session, filter: &Filter, consequence: &str) -> Result<Ve
     };
 
     let public_objects = find_public_objects(session, private_key)?;
+    let copies = find_copies(session, private_key)?;
+    if !public_objects.is_empty() && !copies.is_empty() {
+        let message = format!(
+            "the public key or certificate may belong to a copy of the private key with the same ID ({}), \
+             {consequence}: omit --pair, and select each key with key-reference=...",
+            describe_keys(session, &copies)
+        );
+        return Err(CliError::new(ErrorCode::KeyFilter, message));
+    }
+
     let public_keys: Vec<_> = public_objects.iter().filter(|object| object.class.is_key()).cloned().collect();
     if public_keys.len() > 1 {
         let message = format!(
@@ -99,6 +109,20 @@ fn find_pair(session: &Session, filter: &Filter, consequence: &str) -> Result<Ve
         return Err(CliError::new(ErrorCode::KeyFilter, message));
     }
     Ok(pair)
+}
+
+/// Finds the other private keys that have a private key's ID and public key.
+fn find_copies(session: &Session, private_key: &ObjectInfo) -> Result<Vec<ObjectInfo>, CliError> {
+    let [id] = read_byte_attributes(session, private_key, [A::ID])?;
+    let template = Attributes::new().with(A::ID, &id[..]).with(A::CLASS, ObjectClass::PrivateKey.to_ck());
+
+    let mut copies = Vec::new();
+    for key in find_visible(session, &Filter { reference: None, template })? {
+        if key.handle != private_key.handle && is_same_pair(session, private_key, &key)? {
+            copies.push(key);
+        }
+    }
+    Ok(copies)
 }
 
 /// Finds the public keys and certificates that have a private key's ID and public key, and don't belong to

@@ -39,12 +39,12 @@ fn status_names_the_process_that_locked_a_user() {
 
     fail_logins(9);
     let wrong = cause(&cluster, "CKR_PIN_INCORRECT");
-    assert!(wrong.contains("9 as app from pid "), "{wrong}");
+    assert!(wrong.contains("9 as app, the last from pid "), "{wrong}");
 
     // The lock replaces the troubles of the logins, and has only one count of them.
     fail_logins(2);
     let locked = cause(&cluster, "app is locked");
-    assert!(locked.contains("11 as app from pid ") && !locked.contains("10 logins"), "{locked}");
+    assert!(locked.contains("11 as app, the last from pid ") && !locked.contains("10 logins"), "{locked}");
     assert_eq!(data(&cluster, &["status"])["troubles"].as_array().map(Vec::len), Some(1));
     assert!(cause(&cluster, "app is locked").contains("strongroom user reset-password"));
 }

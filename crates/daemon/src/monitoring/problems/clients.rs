@@ -49,7 +49,7 @@ pub(super) fn with_failed_logins(mut problem: Problem, clients: &Clients, user: 
         .into_iter()
         .filter(|login| user.is_none_or(|user| user == login.detail))
         .take(MAX_OF_KIND)
-        .map(|Incident { peer, detail, count, .. }| format!("{count} as {detail} from {peer}"))
+        .map(|Incident { peer, detail, count, .. }| format!("{count} as {detail}, the last from {peer}"))
         .collect();
 
     if !sources.is_empty()

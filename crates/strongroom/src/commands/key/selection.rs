@@ -78,6 +78,11 @@ fn find_pair(session: &Session, filter: &Filter, consequence: &str) -> Result<Ve
         return Err(CliError::new(ErrorCode::KeyFilter, message));
     };
 
+    if let Some(owner) = foreign_owner(session, private_key)? {
+        let message = format!("the key pair belongs to {owner}, {consequence}: log in as its owner");
+        return Err(CliError::new(ErrorCode::Key, message));
+    }
+
     let public_objects = find_public_objects(session, private_key)?;
     let copies = find_copies(session, private_key)?;
     if !public_objects.is_empty() && !copies.is_empty() {

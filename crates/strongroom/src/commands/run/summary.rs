@@ -20,7 +20,8 @@ use crate::error::CliError;
 const UNUSED_WARNING: &str = "no program has used the cluster. If the build tool reported cached or \
                               up-to-date tests, force it to run them, for example with `gradle test \
                               --rerun`. Otherwise, make the tests load the module in $PKCS11_MODULE, or run \
-                              `strongroom softhsm on` if they load SoftHSM (docs/start/testing.md)";
+                              `strongroom softhsm on` if they load SoftHSM \
+                              (docs/guides/troubleshooting.md#a-fault-doesnt-fire)";
 const OWN_CLUSTERS_WARNING: &str = "no program has used the cluster. The tests started their own clusters, \
                                     so they don't need `strongroom run`";
 const OLD_SDK_WARNING: &str = "no call has reached the AWS APIs either. An old SDK ignores \

@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
-use strongroom_daemon_control::{ClusterStatus, NodeStatus, Status, ambiguous_label};
+use strongroom_daemon_control::{ClusterStatus, NodeState, NodeStatus, Status, ambiguous_label};
 use strongroom_daemon_home::Home;
 use strongroom_model::{Profile, Role};
 
@@ -67,7 +67,7 @@ fn node_json(node: &NodeStatus) -> Value {
 }
 
 /// Returns warnings about options that have no effect, and about anything that could make an application use
-/// the wrong token or user, or fail to log in.
+/// the wrong token or user, find no token, or fail to log in.
 pub(super) fn warnings(
     options: &NewCluster,
     status: &Status,
@@ -75,6 +75,12 @@ pub(super) fn warnings(
     secrets: Option<&ClusterSecrets>,
 ) -> Vec<String> {
     let mut warnings = Vec::new();
+
+    // `up` starts the daemon, but doesn't end a fault that a test has injected.
+    if !cluster.nodes.is_empty() && cluster.nodes.iter().all(|node| node.state == NodeState::Stopped) {
+        warnings
+            .push("All nodes are stopped, so applications find no token: run `strongroom status`".to_owned());
+    }
 
     let same_label = status.clusters.iter().filter(|candidate| candidate.label == cluster.label);
     let names: Vec<_> = same_label.map(|cluster| cluster.name.as_str()).collect();

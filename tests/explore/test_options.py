@@ -64,6 +64,12 @@ class Plans(Case):
         self.listed("--faults", plan)
         self.assertRegex(" ".join(self.box.stderr.split()), "warning .*own.toml, .*line 3.* never fires.*line 1")
 
+    def test_note_about_token_changes_ignores_logins(self):
+        tool = "pkcs11-tool --module $PKCS11_MODULE --pin $PKCS11_PIN"
+        for arguments, is_noted in [("--list-objects", False), ("--keygen --key-type AES:32 --label a", True)]:
+            self.explore("--list", *shell(f"{tool} {arguments}"))
+            self.assertEqual("changes the token" in " ".join(self.box.stderr.split()), is_noted, arguments)
+
     def test_the_shards_together_are_all_plans(self):
         shards = [names(self.listed("--shard", f"{number}/2")) for number in (1, 2)]
         self.assertCountEqual(shards[0] + shards[1], names(self.listed()))

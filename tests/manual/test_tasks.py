@@ -64,7 +64,9 @@ class Troubleshooting(Reader):
         self.type(UP)
         self.through("--sign", "CKR_KEY_FUNCTION_NOT_PERMITTED", ok=False)
         self.through("trace errors", "CKA_SIGN", "demo", "user app", "pkcs11-tool")
-        self.type("strongroom key set-attribute --filter attr.label=demo attr.class=private-key --name sign --value true")
+        self.type(
+            "strongroom key set-attribute --filter attr.label=demo attr.class=private-key --name sign --value true"
+        )
         self.type(f"{SIGN} --id 0d --output-file signature")
 
         self.placeholders = {"pytest": "sh -c 'pkcs11-tool --module $PKCS11_MODULE --pin $PKCS11_PIN -O'"}

@@ -165,6 +165,19 @@ class Mistakes(ProjectCase):
         self.up()
         self.assertEqual(self.classes("a"), WITH_CERTIFICATE)
 
+    def test_java_keystore_gets_a_command_that_works(self):
+        passwords = f"-srcstorepass {PASSWORD} -deststorepass {PASSWORD} -J-XX:TieredStopAtLevel=1"
+        self.shell(
+            f"keytool -importkeystore -srckeystore client.p12 -destkeystore a.jks -deststoretype JKS {passwords}"
+        )
+        self.write_seed(f'label = "a", file = "a.jks", {WITH_PASSWORD}')
+
+        advice = self.refusal().split("`")[1]
+        self.shell(f"{advice} {passwords}")
+        self.write_seed(f'label = "a", file = "new.p12", {WITH_PASSWORD}')
+        self.up()
+        self.assertEqual(self.classes("a"), WITH_CERTIFICATE)
+
 
 class Commands(ProjectCase):
     def setUp(self):

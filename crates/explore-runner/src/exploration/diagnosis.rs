@@ -35,7 +35,9 @@ pub(super) fn add_baseline_notes(context: &Context, subject: &Subject) {
     }
     add_survivor_note(context, &run.ended, "The command", "Make it stop the servers that it starts.");
 
-    if subject.first.has_changed_token && context.options.setup.is_none() {
+    // `has_changed_token` isn't precise enough for this note, because a login also commits a change.
+    let has_changed_objects = run.state.objects != run.state.earlier_objects || run.recording.changes_aws();
+    if has_changed_objects && context.options.setup.is_none() {
         let holder = if run.recording.changes_aws() { "AWS account" } else { "token" };
         context.add_note(&format!(
             "The command changes the {holder}, so many findings may be about those changes. If the command \

@@ -92,6 +92,11 @@ impl KeyFile {
                 format!("has a private key with a passphrase: save it without one with `{command}`")
             }
 
+            (Object::JavaKeystore, _) => format!(
+                "is a Java keystore: convert it to PKCS#12 with `keytool -importkeystore -srckeystore {path} \
+                 -destkeystore new.p12`"
+            ),
+
             (Object::OpenSshKey, PrivateKey) => {
                 let command = format!("cp {path} new.pem && ssh-keygen -p -m PKCS8 -N '' -f new.pem");
                 format!("has a private key in OpenSSH's format: convert a copy with `{command}`")

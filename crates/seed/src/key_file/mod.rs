@@ -25,6 +25,8 @@ const REFERENCE_PATTERN_LEN: usize = 20;
 /// The first bytes of a PKCS#12 file in BER, as NSS and Bouncy Castle write it: a `SEQUENCE` of indefinite
 /// length, and the version `INTEGER 3`.
 const BER_PKCS12_PREFIX: [u8; 5] = [0x30, 0x80, 2, 1, 3];
+/// The first bytes of Java's own keystore formats, JKS and JCEKS.
+const JAVA_KEYSTORE_PREFIXES: [[u8; 4]; 2] = [[0xfe, 0xed, 0xfe, 0xed], [0xce; 4]];
 /// The DER encoding of the OID 1.2.840.113549.1.12.10.1.5, which marks a secret key in a PKCS#12 file
 /// (`secretBag`, RFC 7292 section 4.2.5).
 const SECRET_BAG_OID: [u8; 13] = [6, 11, 42, 134, 72, 134, 247, 13, 1, 12, 10, 1, 5];
@@ -68,6 +70,8 @@ enum Object {
     CertificateRequest,
     /// A private key in OpenSSH's own format.
     OpenSshKey,
+    /// A keystore in the format JKS or JCEKS.
+    JavaKeystore,
     /// A PEM block that can't be decoded. The string completes a sentence that starts with the file's path.
     Corrupt(String),
 }
@@ -87,6 +91,10 @@ impl KeyFile {
         if content.starts_with(&BER_PKCS12_PREFIX) {
             let objects = vec![Object::Encoded(Encoded::Pkcs12, content.into())];
             return Ok(Self { path, encoding: FileEncoding::Der, objects });
+        }
+
+        if JAVA_KEYSTORE_PREFIXES.iter().any(|prefix| content.starts_with(prefix)) {
+            return Ok(Self { path, encoding: FileEncoding::Der, objects: vec![Object::JavaKeystore] });
         }
 
         let encoding = match Encoding::detect(content) {

@@ -57,7 +57,7 @@ pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
 fn broken_rules(summary: &Summary) -> Vec<Advice> {
     let mut advice = Vec::new();
     for violation in summary.rules.broken() {
-        let finding = format!("{}, first in line {}.", violation.what, violation.line);
+        let finding = format!("{}, first in line {} of the trace.", violation.what, violation.line);
         advice.push(Advice::new(violation.rule.code(), finding, violation.rule.correction()));
     }
     advice
@@ -142,7 +142,9 @@ fn leaked_session_objects(summary: &Summary) -> Option<Advice> {
 
     Some(Advice::new(
         "many-session-objects",
-        format!("One process holds {object_count} session objects in line {line}, so it may leak them."),
+        format!(
+            "One process holds {object_count} session objects in line {line} of the trace, so it may leak them."
+        ),
         "Call C_DestroyObject after an object's last use. Otherwise it takes up the HSM's memory until its \
          session is closed.",
     ))
@@ -154,11 +156,12 @@ fn cloudhsm_rejections(summary: &Summary) -> impl Iterator<Item = Advice> {
         let mechanism = mechanism.as_ref().map(|name| format!(", using {name}")).unwrap_or_default();
         let finding = match occurrences.calls {
             1 => format!(
-                "AWS CloudHSM would reject a call to {function} with {code}, in line {line}{mechanism}."
+                "AWS CloudHSM would reject a call to {function} with {code}, in line {line} of the \
+                 trace{mechanism}."
             ),
             calls => format!(
                 "AWS CloudHSM would reject {calls} calls to {function} with {code}, the first in line \
-                 {line}{mechanism}."
+                 {line} of the trace{mechanism}."
             ),
         };
 
@@ -249,7 +252,7 @@ mod tests {
             advice(&summary).into_iter().map(|advice| advice.finding).collect::<Vec<_>>()
         };
 
-        let leak = "One process holds 100 session objects in line 100, so it may leak them.";
+        let leak = "One process holds 100 session objects in line 100 of the trace, so it may leak them.";
         assert_eq!(findings(10, 100, "C_GetSessionInfo"), [leak]);
         assert_eq!(findings(1, 99, "C_GetSessionInfo"), [""; 0]);
         assert_eq!(findings(11, 100, "C_GetSessionInfo"), [""; 0]);
@@ -293,8 +296,8 @@ mod tests {
         }
         let Output::Text(text) = summary.to_text().without_json() else { panic!("no text") };
         for finding in [
-            "2 calls to C_GenerateKey with CKR_MECHANISM_INVALID, the first in line 1, using CKM_DES_KEY_GEN.",
-            "a call to C_GenerateKey with CKR_MECHANISM_INVALID, in line 2, using CKM_DES2_KEY_GEN.",
+            "2 calls to C_GenerateKey with CKR_MECHANISM_INVALID, the first in line 1 of the trace, using CKM_DES_KEY_GEN.",
+            "a call to C_GenerateKey with CKR_MECHANISM_INVALID, in line 2 of the trace, using CKM_DES2_KEY_GEN.",
         ] {
             assert!(text.contains(finding), "{text}");
         }

@@ -113,9 +113,9 @@ fn members_that_do_not_fit_are_refused_in_their_line() {
         ("forget = 'login'\nonwards = true", "can apply to every call"),
         ("rate = 5\nonwards = true", "can apply to every call"),
         ("hang = '1s'\nonwards = 1", "true or false"),
-        ("hang = '1s'\nonwards = true\ntimes = 2", "leave `times` out"),
-        ("hang = '1s'\nonwards = true\nevery = 2", "leave `every` out"),
-        ("hang = '1s'\nonwards = true\nuntil = '2s'", "leave `until` out"),
+        ("hang = '1s'\nonwards = true\ntimes = 2", "remove `times`"),
+        ("hang = '1s'\nonwards = true\nevery = 2", "remove `every`"),
+        ("hang = '1s'\nonwards = true\nuntil = '2s'", "remove `until`"),
         ("hang = '1s'\nonwards = true\nnth = [1, 2]", "only the first"),
         ("hang = '1s'\nprocess = 0", "an integer of at least 1"),
         ("hang = '1s'\nfunction = 'C_Initialize'\nsession = 1", "has no session"),
@@ -187,7 +187,7 @@ fn plan_that_mixes_aws_and_pkcs11_is_refused() {
         ("return = 'ThrottlingException'", "only AWS calls"),
         ("function = 'kms:*'\nreturn = 'ThrotlingException'", "`ThrottlingException`"),
         ("function = 'kms:Encript'\ndelay = '1s'", "`kms:Encrypt`"),
-        ("function = 'kms:Sign'\nnode = 0\ndelay = '1s'", "leave `node` out"),
+        ("function = 'kms:Sign'\nnode = 0\ndelay = '1s'", "remove `node`"),
         ("function = 'kms:Sign'\nforget = 'login'", "only \"key\""),
     ] {
         let error = Plan::parse(format!("[[fault]]\n{fault}").as_bytes()).expect_err(fault);

@@ -47,8 +47,8 @@ const REFUSED: [(&str, &str, &str); 8] = [
     ),
     ("key.p12", "cp k.p12 key.p12", "is a PKCS#12 file"),
     ("ssh", "ssh-keygen -q -t ecdsa -N '' -f ssh", "in OpenSSH's format"),
-    ("two.pem", "cat key.pem genkey.pem > two.pem", "has 2 different private keys"),
-    ("two-old.pem", "cat sec1.pem genkey.pem > two-old.pem", "has 2 different private keys"),
+    ("two.pem", "cat key.pem genkey.pem > two.pem", "contains 2 different private keys"),
+    ("two-old.pem", "cat sec1.pem genkey.pem > two-old.pem", "contains 2 different private keys"),
 ];
 
 fn shell(cluster: &Cluster, command: &str) {
@@ -151,7 +151,7 @@ fn trust_anchors_are_read_like_keys() {
         "openssl req -x509 -key key.pem -subj /CN=two -out two.pem && cat two.pem cert.pem > chain.pem",
     );
     let message = refusal(&mut register("chain.pem"));
-    assert!(message.contains("has 2 different certificates"), "{message}");
+    assert!(message.contains("contains 2 different certificates"), "{message}");
     shell(&cluster, &advice(&message));
     data(&mut register("first.pem"));
     assert!(fs::exists(cluster.folder().join("first.pem")).unwrap());

@@ -165,6 +165,8 @@ class Mistakes(ProjectCase):
         self.up()
         self.assertEqual(self.classes("a"), WITH_CERTIFICATE)
 
+
+class JavaKeystore(ProjectCase):
     def test_java_keystore_gets_a_command_that_works(self):
         passwords = f"-srcstorepass {PASSWORD} -deststorepass {PASSWORD} -J-XX:TieredStopAtLevel=1"
         self.shell(
@@ -172,7 +174,7 @@ class Mistakes(ProjectCase):
         )
         self.write_seed(f'label = "a", file = "a.jks", {WITH_PASSWORD}')
 
-        advice = self.refusal().split("`")[1]
+        advice = self.up(ok=False).split("`")[1]
         self.shell(f"{advice} {passwords}")
         self.write_seed(f'label = "a", file = "new.p12", {WITH_PASSWORD}')
         self.up()

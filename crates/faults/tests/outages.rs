@@ -118,7 +118,7 @@ fn members_that_do_not_fit_are_refused_in_their_line() {
         ("hang = '1s'\nonwards = true\nuntil = '2s'", "remove `until`"),
         ("hang = '1s'\nonwards = true\nnth = [1, 2]", "only the first"),
         ("hang = '1s'\nprocess = 0", "an integer of at least 1"),
-        ("hang = '1s'\nfunction = 'C_Initialize'\nsession = 1", "has no session"),
+        ("hang = '1s'\nfunction = 'C_Initialize'\nsession = 1", "have no session"),
         ("stop = 'every'", "\"all\""),
         ("stop = []", "the list is empty"),
     ];

@@ -1,4 +1,5 @@
-//! Everything in a released data directory is there, can be used and changed, and is there again after a restart.
+//! Everything in a released data directory is there, can be used and changed, and is there again after a
+//! restart.
 
 use std::fs;
 

@@ -3,10 +3,11 @@
 import re
 import shutil
 import zipfile
+from pathlib import Path
 from xml.etree import ElementTree
 
 import tomllib
-from workspace import BIN, FAILING_LOGIN, JDK_17, QUICK, TARGET, Workspace, blocks, main, pages
+from workspace import BIN, FAILING_LOGIN, JDK_17, QUICK, TARGET, Workspace, blocks, main, pages, wait_until
 
 PAGE = "docs/guides/junit.md"
 VERSION = tomllib.loads((pages.ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
@@ -123,6 +124,13 @@ class Builds(Case):
         self.assertIn("--nodes, --profile had no effect on the tests that started their own clusters", printed)
 
 
+def is_gradle_daemon(pid):
+    try:
+        return b"GradleDaemon" in Path(f"/proc/{pid}/cmdline").read_bytes()
+    except OSError:
+        return False
+
+
 class Gradle(Case):
     def setUp(self):
         super().setUp()
@@ -133,8 +141,19 @@ class Gradle(Case):
         # Gradle's daemon outlives a build, as on a developer's machine.
         properties = f"org.gradle.daemon.idletimeout=120000\norg.gradle.jvmargs={QUICK}\n"
         self.save("../gradle/gradle.properties", f"{properties}systemProp.maven.repo.local={self.repository}\n")
-        self.addCleanup(self.sh, "gradle --stop")
+        self.addCleanup(self.stop_gradle)
         self.gradle = self.gradle.strip() + " --offline --console=plain"
+
+    def stop_gradle(self):
+        # `--stop` returns while the daemon still writes to its caches, which the next cleanup deletes.
+        self.sh("gradle --stop")
+        logs = list(self.root.glob("gradle/daemon/*/daemon-*.out.log"))
+        self.assertTrue(logs, "Gradle has started no daemon")
+        for log in logs:
+            pid = re.search(r"\d+", log.name)[0]
+            wait_until(
+                lambda pid=pid: not is_gradle_daemon(pid), lambda pid=pid: f"Gradle's daemon {pid} keeps running"
+            )
 
     def test_sample_passes(self):
         self.sh(self.gradle, self.sample)

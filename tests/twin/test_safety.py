@@ -356,7 +356,8 @@ class Questions(Case):
         self.probe()
         expected = self.answers()
         del expected["sign ECDSA", "multi-part"]
-        for do, options in (("crash", []), ("hang", ["--timeout", "5s"])):
+        # Some checks generate an RSA key, which can take several seconds on a busy machine and isn't a hang.
+        for do, options in (("crash", []), ("hang", ["--timeout", "15s"])):
             with self.subTest(do=do):
                 self.output.unlink()
                 unanswered = self.probe(*options, at="C_SignUpdate", do=do)["unanswered"]

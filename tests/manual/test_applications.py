@@ -115,6 +115,8 @@ class Testing(Reader):
         self.type(f"PATH={os.path.dirname(sys.executable)}:$PATH")
         self.through("pytest", "standard")
 
+        # An earlier page in the same shell may have changed the directory.
+        self.type(f"cd {self.folder}")
         [script] = self.blocks("text")
         seed, plan = self.blocks("toml")
         for name, content in {"sign.sh": script, "hsm.toml": seed, "plan.toml": plan}.items():

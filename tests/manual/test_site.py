@@ -137,8 +137,11 @@ class Site(unittest.TestCase):
 
     def test_search_finds_pages_from_files_and_below_a_path(self):
         server = self.enterContext(serve(self.folder))
-        for site, word, page in [(self.site.as_uri(), "quirk", "profiles"), (f"{server}/manual", "SoftHSM", "softhsm")]:
-            self.assertIn(f"{site}/docs/guides/{page}.html", self.search(site, word)[:5])
+        for site, word, page in [
+            (self.site.as_uri(), "quirk", "reference/quirks"),
+            (f"{server}/manual", "SoftHSM", "guides/softhsm"),
+        ]:
+            self.assertIn(f"{site}/docs/{page}.html", self.search(site, word)[:5])
             self.assertEqual(self.window.errors(), [])
 
     def test_search_for_a_return_code_finds_its_explanation_first(self):

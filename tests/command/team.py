@@ -10,6 +10,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "support"))
 from daemon import BIN, PIN, Daemon, main
 
 OFFICERS = ["--officer", "olga", "--officer", "peter:peters-secret", "--quorum", "2"]
+SECOND_USER = ["--crypto-user", "bob:bobs-secret"]
 PAIR = "key generate-asymmetric-pair ec --curve secp256r1 --private-attributes sign=true"
 MODULE = BIN / "libstrongroom_pkcs11.so"
 
@@ -140,8 +141,8 @@ class Officers(Case):
         self.shell(f"strongroom run -- sh -c '{variables} {create}'")
 
 
-class Keys(Case):
-    options = ("--crypto-user", "bob:bobs-secret")
+class ProtectedKeys(Case):
+    options = SECOND_USER
 
     def test_remedy_works_as_printed_for_protected_keys(self):
         terms = "--share-crypto-users bob --manage-key-quorum-value 2"
@@ -167,6 +168,10 @@ class Keys(Case):
             self.strongroom(f"quorum approve {label}.json --approver {approver} --private-key {approver}.pem")
         wrap = "key wrap aes-zero-pad --payload-filter attr.label=data --wrapping-filter attr.label=kek"
         self.follow_remedy(f"{wrap} --payload-approval data.json --wrapping-approval kek.json")
+
+
+class Keys(Case):
+    options = SECOND_USER
 
     def test_each_pair_gives_a_valid_request(self):
         self.shell("openssl genpkey -algorithm EC -pkeyopt group:P-256 | tee k.pem | openssl pkey -pubout > k.pub")

@@ -19,13 +19,13 @@ pub(super) const PORTABLE: &str = "portable";
 
 /// The last one has all tests that no other has.
 pub(super) const ALLOWANCES: &[Allowance] = &[
-    Allowance { name: "aws", seconds: 170, tests: &["aws"] },
+    Allowance { name: "aws", seconds: 152, tests: &["aws"] },
     Allowance { name: "clients", seconds: 162, tests: &["clients", "jce", "kits", "openssl", "softhsm"] },
-    Allowance { name: "cloudhsm", seconds: 34, tests: &["cloudhsm"] },
-    Allowance { name: "cluster", seconds: 272, tests: &["cluster"] },
-    Allowance { name: "command", seconds: 132, tests: &["command", "manual", "workspace"] },
+    Allowance { name: "cloudhsm", seconds: 40, tests: &["cloudhsm"] },
+    Allowance { name: "cluster", seconds: 260, tests: &["cluster"] },
+    Allowance { name: "command", seconds: 168, tests: &["command", "manual", "workspace"] },
     Allowance { name: "faults", seconds: 82, tests: &["explore", "harness"] },
-    Allowance { name: "module", seconds: 114, tests: &["pkcs11"] },
+    Allowance { name: "module", seconds: 102, tests: &["pkcs11"] },
     Allowance { name: PORTABLE, seconds: 43, tests: &[] },
     Allowance { name: "recovery", seconds: 140, tests: &["recovery", "released"] },
     Allowance { name: "twin", seconds: 40, tests: &["twin"] },
@@ -38,6 +38,7 @@ pub(super) const SLOW_TESTS: &[(&str, u16)] = &[
     ("aws::lifecycle::crashes::operations_resume_after_daemon_is_killed", 13),
     ("aws::lifecycle::refusals::delete_hsm_keeps_hsm_if_backup_fails", 6),
     ("aws::private_ca::chains::Chains", 6),
+    ("cloudhsm::installation::Installation", 10),
     ("cluster::attacks::wrong_pins_lock_their_user", 6),
     ("cluster::attacks_on_wrapping::by_no_mechanism_comes_a_key_back_weaker_under_strict", 10),
     ("cluster::audit::kill::kills_lose_no_record_of_what_was_acknowledged", 6),

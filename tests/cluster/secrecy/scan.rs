@@ -57,6 +57,10 @@ impl Secrets {
     }
 
     fn needle(&mut self, name: String, bytes: &[u8]) {
+        // Most of a daemon's memory is zeros. A needle that starts with two zeros would be compared at each
+        // of those bytes, and the search would take 50 times as long.
+        let bytes = &bytes[bytes.iter().take_while(|byte| **byte == 0).count()..];
+
         self.longest = self.longest.max(bytes.len());
         let first = [bytes[0], bytes[1]];
         self.needles.entry(first).or_default().push(Needle { name, bytes: bytes.to_vec() });
@@ -167,4 +171,14 @@ fn every_form_of_a_secret_is_found() {
     }
     assert!(found(b"my pass-word is") && found(base64(b"!!pass-word!").as_bytes()));
     assert!(!found(&[0; 1000]) && !found(b"something else altogether"));
+}
+
+#[test]
+fn secret_with_leading_zeros_is_found_without_comparing_at_each_zero() {
+    let secret: Vec<u8> = [0, 0].into_iter().chain(1..31).collect();
+    let mut secrets = Secrets::default();
+    secrets.add("key", &secret);
+
+    assert!(!secrets.needles.contains_key(&[0, 0]));
+    assert_eq!(secrets.find_in(&[&[0; 100], &secret[..CHUNK]].concat()), BTreeSet::from(["key"]));
 }

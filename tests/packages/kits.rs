@@ -7,6 +7,7 @@ use std::{env, fs};
 
 use serde_json::Value;
 use strongroom_testkit::{Finished, bin_dir, node_modules, python, run_with};
+use strongroom_tests::pages::{blocks, page};
 use tempfile::TempDir;
 
 use crate::{jar, package, target};
@@ -79,9 +80,25 @@ fn java_with_junit() {
     run_in(work.path(), check.arg(jar("junit")).arg(jar("jce")).arg(work.path()));
 }
 
+/// Saves the first example of the Rust guide as `tests/hsm.rs` in a copy of the sample. The example shares
+/// the sample's build, because a separate project would compile all dependencies again.
+fn add_rust_guide_example(sample: &Path) {
+    let guide = page("docs/guides/rust.md");
+    let [dependencies, example] =
+        ["toml", "rust"].map(|language| blocks(&guide, "# Testing with Rust", language).concat());
+
+    let manifest = fs::read_to_string(sample.join("Cargo.toml")).expect("a manifest");
+    for line in dependencies.lines() {
+        assert!(manifest.contains(line), "the guide has `{line}`, but the sample's manifest doesn't");
+    }
+
+    fs::write(sample.join("tests/hsm.rs"), example).expect("a test file");
+}
+
 #[test]
 fn rust_with_the_testkit() {
     let sample = sample("rust");
+    add_rust_guide_example(sample.path());
     let manifest = sample.path().join("Cargo.toml");
     let text = fs::read_to_string(&manifest).expect("a manifest");
     let testkit = kits().with_file_name("crates/testkit");
@@ -98,10 +115,9 @@ fn rust_with_the_testkit() {
         ("CARGO_PROFILE_DEV_DEBUG", "0".into()),
         ("CARGO_INCREMENTAL", "0".into()),
     ];
-    run_in(
-        sample.path(),
-        Command::new(&cargo).args(["test", "--quiet", "--offline"]).envs(variables.clone()),
-    );
+    let tested =
+        run_in(sample.path(), Command::new(&cargo).args(["test", "--offline"]).envs(variables.clone()));
+    assert!(tested.stdout().contains("login_works_again_after_an_error ... ok"), "{}", tested.report());
 
     let out = temporary();
     let mut explore = explore(&out);

@@ -25,6 +25,8 @@ pub fn page(name: &str) -> String {
 /// When there is no such heading.
 #[track_caller]
 pub fn blocks(text: &str, heading: &str, language: &str) -> Vec<String> {
+    // The title of a page has no line break before it.
+    let text = format!("\n{text}");
     let heading = format!("\n{heading}\n");
     let section = text.split(&heading).nth(1).unwrap_or_else(|| panic!("no heading {heading:?}"));
     let section = section.split("\n## ").next().unwrap_or_default();

@@ -251,7 +251,7 @@ pub(super) const ONLY_FULL: &[Row] = &[
     Row {
         tests: &["packages::kits::rust"],
         needs: &[],
-        paths: &["crates/testkit/src/", "kits/rust/", "*/kits.rs"],
+        paths: &["crates/testkit/src/", "docs/guides/rust.md", "kits/rust/", "*/kits.rs"],
     },
     Row {
         tests: &["packages::softhsm"],

@@ -26,13 +26,14 @@ def process(cluster):
     return Path("/proc", str(cluster.strongroom("status")["pid"]))
 
 
-def idle_threads(daemon):
-    """Returns the number of a daemon's threads with idle priority."""
-    count = 0
+def worker_policies(daemon):
+    """Returns the scheduling policy of each thread that prepares keys."""
+    policies = []
     for thread in (daemon / "task").iterdir():
-        with contextlib.suppress(ProcessLookupError):
-            count += os.sched_getscheduler(int(thread.name)) == os.SCHED_IDLE
-    return count
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            if (thread / "comm").read_text() == "prepared keys\n":
+                policies.append(os.sched_getscheduler(int(thread.name)))
+    return policies
 
 
 def cpu_seconds(daemon):
@@ -80,28 +81,37 @@ class Prepared(unittest.TestCase):
             token = pkcs11.lib(str(BIN / "libstrongroom_pkcs11.so")).get_slots()[0].get_token()
             with token.open(rw=True, user_pin=PIN) as session:
                 session.generate_key(pkcs11.KeyType.AES, 256)
-                self.assertEqual(idle_threads(daemon), 0)
+                self.assertEqual(worker_policies(daemon), [])
+
+                seen_policies = set()
+
+                def has_workers():
+                    policies = worker_policies(daemon)
+                    seen_policies.update(policies)
+                    return bool(policies)
 
                 def next_key_is_ready():
                     begun = time.monotonic()
                     public, private = session.generate_keypair(pkcs11.KeyType.RSA, 4096)
                     # Confirming one prime takes longer than this.
                     is_ready = time.monotonic() - begun < 0.015
-                    wait_until(lambda: idle_threads(daemon), lambda: "no worker begins")
+                    wait_until(has_workers, lambda: "no worker begins")
                     self.assertTrue(public.verify(b"data", private.sign(b"data")))
-                    wait_until(lambda: is_ready or not idle_threads(daemon), lambda: "the workers don't end")
+                    wait_until(lambda: is_ready or not has_workers(), lambda: "the workers don't end")
                     return is_ready
 
                 wait_until(next_key_is_ready, lambda: "no key was prepared")
+                # A worker with a lower priority can hold the allocator's lock for seconds, which blocks requests.
+                self.assertEqual(seen_policies, {os.sched_getscheduler(int(daemon.name))})
 
-                wait_until(lambda: not idle_threads(daemon), lambda: "the workers don't end")
+                wait_until(lambda: not has_workers(), lambda: "the workers don't end")
                 with cluster.plan('[[fault]]\nfunction = "C_GenerateKeyPair"\nreturn = "CKR_DEVICE_MEMORY"'):
                     self.assertRaises(pkcs11.DeviceMemory, session.generate_keypair, pkcs11.KeyType.RSA, 4096)
 
     def test_daemon_with_secure_hashes_prepares_nothing(self):
         with Daemon(profile="standard", secure_hashes=True) as cluster:
             generate(cluster, 4096)
-            self.assertEqual(idle_threads(process(cluster)), 0)
+            self.assertEqual(worker_policies(process(cluster)), [])
 
     def test_daemon_with_one_core_prepares_nothing(self):
         cores = os.sched_getaffinity(0)
@@ -109,7 +119,7 @@ class Prepared(unittest.TestCase):
         self.addCleanup(os.sched_setaffinity, 0, cores)
         with Daemon(profile="standard") as cluster:
             generate(cluster, 4096)
-            self.assertEqual(idle_threads(process(cluster)), 0)
+            self.assertEqual(worker_policies(process(cluster)), [])
 
 
 if __name__ == "__main__":

@@ -51,17 +51,3 @@ impl Load {
         self.runnable > self.cores
     }
 }
-
-/// Lowers the calling thread to idle priority for the rest of its life. Returns whether that succeeded; only
-/// Linux supports it.
-#[allow(unsafe_code)]
-pub fn set_idle_priority() -> bool {
-    #[cfg(target_os = "linux")]
-    // SAFETY: `sched_param` consists of integers, so all zeros are a valid value, and `pthread_self` returns
-    // the handle of a running thread.
-    unsafe {
-        libc::pthread_setschedparam(libc::pthread_self(), libc::SCHED_IDLE, &std::mem::zeroed()) == 0
-    }
-    #[cfg(not(target_os = "linux"))]
-    false
-}

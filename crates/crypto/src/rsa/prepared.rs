@@ -1,10 +1,12 @@
 //! A pool of RSA keys that are generated in the background, before clients request them. Only daemons that
 //! serve tests enable the pool. The keys exist only in this process's memory, and each is handed out once.
 //!
-//! Worker threads generate the keys at idle priority, but that alone doesn't keep them from slowing other
-//! programs down. Linux compares priorities only within a process session or a container, and a starved
-//! thread delays the exit of its process. The workers therefore also watch the system's load, and sleep while
-//! the machine is busy.
+//! Worker threads generate the keys. To avoid slowing other programs down, the workers watch the system's
+//! load, and sleep while the machine is busy.
+//!
+//! The workers keep their normal priority, because a lower one causes a priority inversion. On a busy
+//! machine, a thread with idle priority can wait seconds for a core. If that thread holds one of the
+//! allocator's locks, clients' requests wait just as long.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -169,10 +171,8 @@ fn max_workers(load: Option<Load>, available: usize) -> usize {
 
 /// Generates keys, starting with one for `spec`, until all queues are full or a search fails.
 fn run_worker(mut spec: KeySpec) {
-    // If the priority can't be lowered, the first search is canceled at once, and the worker exits.
-    let has_idle_priority = cores::set_idle_priority();
     loop {
-        let key = prime_search::on_this_thread(spec, || has_idle_priority && wait_until_idle()).ok();
+        let key = prime_search::on_this_thread(spec, wait_until_idle).ok();
         let has_failed = key.is_none();
 
         let mut pool = pool();

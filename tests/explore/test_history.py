@@ -65,9 +65,24 @@ class History(Case):
         self.assertEqual(report["hints"], [])
 
 
+# The test runner's timeout applies to a whole class, and all mistakes together can exceed it on a busy machine.
+class HistoryOfCommands(History):
+    """The mistakes in history.c."""
+
+
+class HistoryOfServers(History):
+    """The mistakes in history_server.c."""
+
+
+class HistoryOfKmsClients(History):
+    """The mistakes in kms_history.py."""
+
+
+CLASSES = {"history.c": HistoryOfCommands, "history_server.c": HistoryOfServers, "kms_history.py": HistoryOfKmsClients}
+
 for one in MISTAKES:
     name = f"test_{one.name.replace('-', '_')}_is_flagged_once"
-    setattr(History, name, lambda self, mistake=one: self.tell_apart(mistake))
+    setattr(CLASSES[one.source], name, lambda self, mistake=one: self.tell_apart(mistake))
 
 
 class Servers(Case):

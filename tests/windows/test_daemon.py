@@ -247,11 +247,16 @@ class Crates(Case):
         ended = self.machine.run(wine.installed(f"tests/{program}.exe"), limit=8 * LIMIT)
         self.assertRegex(ended.stdout, r"test result: ok\. [1-9]")
 
-    def test_system_calls(self):
-        self.passes("strongroom_os")
 
+# The test runner's timeout applies to a whole class, and all crates together can exceed it on a busy machine.
+class CryptoCrate(Crates):
     def test_known_answers(self):
         self.passes("strongroom_crypto")
+
+
+class SystemCrates(Crates):
+    def test_system_calls(self):
+        self.passes("strongroom_os")
 
     def test_store(self):
         for program in ("strongroom_store", "kill", "damage"):

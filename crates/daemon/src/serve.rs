@@ -327,9 +327,43 @@ fn spawn_periodic(
     thread::Builder::new().name(name.to_owned()).spawn(move || {
         thread::sleep(FIRST_ROUND_DELAY);
         loop {
-            task(&manager);
+            run_if_home_exists(&manager, &task);
             thread::sleep(interval);
         }
     })?;
     Ok(())
+}
+
+/// Runs `task` unless the data directory was deleted. [`watch_home`] needs up to a second to notice a
+/// deletion, and by then the path may belong to another data directory, whose files `task` would overwrite.
+fn run_if_home_exists(manager: &ClusterManager, task: impl Fn(&ClusterManager)) {
+    if manager.has_home() {
+        task(manager);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn periodic_task_does_not_write_into_a_replaced_data_directory() {
+        let directory = tempfile::tempdir().unwrap();
+        let home = Home::new(directory.path().join("home"));
+        let manager = ClusterManager::start(&home).unwrap();
+        let output = home.path().join("output");
+        let task = |_: &ClusterManager| fs::write(&output, "").unwrap();
+
+        run_if_home_exists(&manager, task);
+        assert!(output.exists());
+
+        fs::remove_dir_all(home.path()).unwrap();
+        home.prepare().unwrap();
+        let _lock_of_next_daemon = home.acquire_lock().unwrap();
+
+        run_if_home_exists(&manager, task);
+        assert!(!output.exists());
+    }
 }

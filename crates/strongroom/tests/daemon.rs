@@ -202,7 +202,8 @@ fn a_home_that_was_deleted_costs_its_daemon_and_not_the_next_one() {
     };
     let is_there = |pid: &serde_json::Value| Path::new(&format!("/proc/{pid}")).exists();
     let first = data(&mut command("up"))["pid"].take();
-    fs::remove_dir_all(&home).unwrap();
+    // The deletion fails with "directory not empty" if the daemon writes its first backup at the same time.
+    wait_until("the data directory is deleted", LIMIT, || fs::remove_dir_all(&home).is_ok());
     let second = data(&mut command("up"));
     wait_until("the end of the first daemon", LIMIT, || !is_there(&first));
     assert!(second["pid"] != first && is_there(&second["pid"]));
